@@ -5,7 +5,7 @@ import compileall
 import importlib.util
 import os
 import random
-import shutil
+import re
 import subprocess
 import sys
 import unittest
@@ -18,26 +18,12 @@ TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
 SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
-# These files use syntax or packages that Python 3.9 lacks.
-NEED_PYTHON_3_10 = ["released/0.1", "released/0.3", "test_dynamodb", "test_hostile", "test_pools", "test_services"]
 
 
 def all_files() -> list[str]:
     # The files in guide/ are for pytest. Other tests run them.
     ours = [file for file in TESTS.rglob("test_*.py") if not file.is_relative_to(TESTS / "guide")]
     return sorted(str(file.relative_to(ROOT)) for file in [*ours, *ROOT.glob("released/*/packages/test_*.py")])
-
-
-def lacks_redis(file: str) -> bool:
-    """A release's tests never change, so they cannot learn to skip what needs Redis."""
-    has_redis = os.environ.get("REDIS_SERVER") or shutil.which("redis-server") or shutil.which("valkey-server")
-    return not has_redis and file.startswith("released/") and b"redis-server" in (ROOT / file).read_bytes()
-
-
-def missing_for(file: str) -> str:
-    if sys.version_info < (3, 10) and any(word in file for word in NEED_PYTHON_3_10):
-        return "Python 3.10"
-    return "redis-server" if lacks_redis(file) else ""
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
@@ -80,21 +66,32 @@ def run_in_a_process(file: str) -> tuple[bool, str]:
 
 
 def run_in_processes(files: list[str]) -> bool:
-    """Tests spend much of their time waiting, so four files run at once. Each prints its output in one piece."""
-    failed = []
+    """Tests spend much of their time waiting, so four files run at once. The output of those that failed comes last."""
+    failed = {}
     files = sorted(files, key=lambda file: Path(file).stem not in SLOWEST)
     threads = ThreadPoolExecutor(4)
     runs = {threads.submit(run_in_a_process, file): file for file in files}
     try:
         for run in as_completed(runs):
             has_passed, output = run.result()
-            print(f"-- {runs[run]}\n{output}", flush=True)
+            print(
+                "ok    " if has_passed else "FAILED",
+                runs[run],
+                *re.findall(r"^Ran (\d+ tests? in .*)", output, re.MULTILINE)[-1:],
+                flush=True,
+            )
             if not has_passed:
-                failed.append(runs[run])
+                failed[runs[run]] = output
     finally:
         # After Ctrl-C, no other file starts.
         threads.shutdown(cancel_futures=True)
-    print(f"{len(files) - len(failed)} of {len(files)} files passed", *(f"FAILED: {file}" for file in failed), sep="\n")
+    for file, output in failed.items():
+        print(f"\n-- {file}\n{output}")
+    print(
+        f"{len(files) - len(failed)} of {len(files)} files passed",
+        *(f"FAILED: make test-packages ARGS={file}" for file in failed),
+        sep="\n",
+    )
     return not failed
 
 
@@ -109,10 +106,6 @@ def main() -> bool:
     for word in given.words:
         if not any(word in file for file in files):
             parser.error(f"no file has '{word}' in its path; for a test's name, use -k {word}")
-    if left_out := os.environ.get("TESTS_LEFT_OUT"):
-        with open(left_out, "a") as lines:
-            lines.writelines(f"{file} needs {missing_for(file)}\n" for file in files if missing_for(file))
-        files = [file for file in files if not missing_for(file)]
     speed_up_process_starts()
     if len(files) == 1 or given.names or given.is_verbose:
         return run_here(files, given.names, given.is_verbose)

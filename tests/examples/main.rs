@@ -1,6 +1,6 @@
 //! The examples' real binaries as processes of their own, with a real Postgres.
 //!
-//! Cargo does not build these binaries with this program. `make test` does, so use it after a change.
+//! Cargo does not build these binaries with this program. `make test-all` does, so use it after a change.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -22,7 +22,7 @@ pub fn binary(name: &str) -> PathBuf {
     let path = test.ancestors().nth(2).unwrap().join(name);
     assert!(
         path.is_file(),
-        "{} is not built; run `make test`, or first `cargo build --workspace --all-targets --all-features`",
+        "{} is not built; run `make test-all`, or first `cargo build --workspace --all-targets --all-features`",
         path.display()
     );
     path

@@ -135,10 +135,9 @@ mod tests {
         let subscriber = tracing_subscriber::fmt().with_writer(log.clone()).finish();
         let tls = Tls::new(asked, None);
         let options = tls.apply(PgConnectOptions::new_without_pgpass().host(host));
-        tracing::subscriber::with_default(subscriber, || {
-            tls.warn_if_weak(&options);
-            tls.warn_if_weak(&options);
-        });
+        let _here = lambda_inbox_testkit::log::capture(subscriber);
+        tls.warn_if_weak(&options);
+        tls.warn_if_weak(&options);
         let log = log.0.lock().unwrap();
         String::from_utf8_lossy(&log).matches("WARN").count()
     }

@@ -47,6 +47,8 @@ pub mod consumer;
 #[doc(hidden)]
 pub mod dynamodb;
 pub mod event;
+#[doc(hidden)]
+pub mod log;
 pub mod postgres;
 pub mod proxy;
 pub mod queue;

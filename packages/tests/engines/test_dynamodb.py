@@ -15,7 +15,6 @@ from types import SimpleNamespace
 from urllib.request import Request, urlopen
 
 from support import ROOT, Consumer, conformance, emulator, record, sqs_cases
-from support.clients import representative
 from support.create_inbox import Function, for_each, ids, message
 from support.waiting import wait_until
 
@@ -89,9 +88,7 @@ class OnDynamoDB(Function):
 
 
 class DynamoDB(unittest.TestCase):
-    clients = representative(
-        "the tests on DynamoDB", [("node", "plain"), ("python", "plain"), ("python", "async")], others=[("node", "typed"), ("python", "typed")]
-    )
+    clients = (("node", "plain"), ("python", "plain"), ("python", "async"), ("node", "typed"), ("python", "typed"))
 
     @classmethod
     def setUpClass(cls):

@@ -3,8 +3,6 @@
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support import ALL_CASES
-
 from hostile import plants, words
 from hostile.case import Case, Fault, Message, Release
 from hostile.generate import Choices, generate
@@ -17,10 +15,6 @@ SEEDS = {"node": [34, 450, 637, 1617, 3217], "python": [70, 189, 351, 490, 6619]
 SEEDS_OF_RELEASES = {"node": [1, 2], "python": [3, 4]}
 SEEDS_IN_BULK = {"node": [1], "python": [2]}
 SEEDS_ON_DYNAMODB = {"node": [299], "python": [666]}
-
-
-def seeds_to_run(seeds):
-    return seeds if ALL_CASES else seeds[: len(seeds) // 2]
 
 
 def planted(form, source="sqs", runs=1, act="throws"):
@@ -52,8 +46,8 @@ PLANTED = [
 
 class Hostile(unittest.TestCase):
     def test_drawn_cases_keep_each_promise(self):
-        cases = [generate(seed, Choices(language)) for language, seeds in SEEDS.items() for seed in seeds_to_run(seeds)]
-        cases += [generate(seed, Choices(language, bad_releases=True)) for language, seeds in SEEDS_OF_RELEASES.items() for seed in seeds_to_run(seeds)]
+        cases = [generate(seed, Choices(language)) for language, seeds in SEEDS.items() for seed in seeds]
+        cases += [generate(seed, Choices(language, bad_releases=True)) for language, seeds in SEEDS_OF_RELEASES.items() for seed in seeds]
         cases += [generate(seed, Choices(language, ("dynamodb",))) for language, seeds in SEEDS_ON_DYNAMODB.items() for seed in seeds]
         cases += [generate(seed, Choices(language, ("bulk",), bad_releases=True)) for language, seeds in SEEDS_IN_BULK.items() for seed in seeds]
         # The judge skips a check if a process got too little CPU time, so only a few cases run at once.

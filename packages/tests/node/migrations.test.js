@@ -8,7 +8,6 @@ const { pgTable, text } = require('drizzle-orm/pg-core');
 const { deliver } = require('lambda-inbox/testing');
 const { tables, migrations } = require('../../../tests/conformance/handlers/migrations.json');
 const { shop } = require('./forms');
-const { included } = require('./included');
 const { inboxOn, open, orders } = require('./opened');
 const { JOINING } = require('./services');
 
@@ -44,7 +43,7 @@ async function openClient(t, name) {
 const labels = async () => (await shop.pool.query('SELECT label FROM parcel ORDER BY 1')).rows.map(({ label }) => label).join('');
 const failures = async (handler, event) => (await deliver(handler, event)).filter(({ isRetried }) => isRetried);
 
-for (const name of included(Object.keys(ADD_PARCEL))) {
+for (const name of Object.keys(ADD_PARCEL)) {
   for (const join of JOINING.includes(name) ? [false, true] : [false]) {
     for (const [change, migration] of Object.entries(migrations)) {
       test(`${change} fails at most one delivery: ${name} ${join ? 'with join' : 'on tx'}`, async (t) => {

@@ -4,10 +4,10 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
+const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
 const { deliver, deliverWithFailure } = require('lambda-inbox/testing');
 const { cards, stored } = require('./calls');
 const { outcomes, shop } = require('./forms');
-const { included } = require('./included');
 const { inboxOn, insert, open, orders, roundTripsOfTen } = require('./opened');
 const { JOINING, gate, service } = require('./services');
 const clients = require('./short-clients');
@@ -32,7 +32,7 @@ async function assertChargesOnce(handler) {
   assert.doesNotMatch(shop.logged, /handler writes outside|written nothing|waited for|was not stored/);
 }
 
-for (const name of included(Object.keys(clients))) {
+for (const name of Object.keys(clients)) {
   test(`${name}: with strict, concurrent calls share one spare connection and survive a rollback`, async (t) => {
     const { db, run } = await open(t, name, 4);
     const allHaveStarted = gate();
@@ -77,4 +77,14 @@ for (const name of JOINING) {
 test('a PrismaClient with join makes each call once', async (t) => {
   const { db, run } = await open(t, 'prisma', 2);
   await assertChargesOnce(charging(inboxOn(db, { join: true }), run));
+});
+
+test('an inbox on DynamoDB refuses the call', async () => {
+  const { DynamoDB } = require('@aws-sdk/client-dynamodb');
+  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:1' }), { table: 'inbox' });
+  await assert.rejects(
+    dynamo.once('charge', 'a', () => cards.charge('a')),
+    /needs an inbox on Postgres/,
+  );
+  assert.deepEqual([cards.charged, await stored()], [[], {}]);
 });

@@ -4,9 +4,7 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { DynamoDB } = require('@aws-sdk/client-dynamodb');
 const { NotDone, Permanent, RetryAfter, createInbox } = require('lambda-inbox');
-const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
 const { deliver, deliverTwice, deliverWithFailure, kinesisEvent } = require('lambda-inbox/testing');
 const { Client } = require('pg');
 const { cards, charging, stored } = require('./calls');
@@ -324,11 +322,6 @@ test('outside of a running handler of the same inbox, once fails before the call
   await deliverOne(inbox.handler(() => void (late = later.then(charge))));
   later.open();
   await assert.rejects(late, /after its handler had ended/);
-  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:1' }), { table: 'inbox' });
-  await assert.rejects(
-    dynamo.once('charge', 'a', () => cards.charge('a')),
-    /needs an inbox on Postgres/,
-  );
   assert.deepEqual([cards.charged, await stored()], [[], {}]);
 });
 

@@ -4,11 +4,10 @@
 
 const { Pool } = require('pg');
 const { shop } = require('./forms');
-const { included } = require('./included');
 const { open } = require('./opened');
 
-const JOINING = included(['pg', 'pg-promise', 'drizzle on pg', 'prisma', 'kysely', 'knex', 'typeorm', 'sequelize']);
-const WATCHED = included([...JOINING, 'postgres', 'drizzle on postgres']);
+const JOINING = ['pg', 'pg-promise', 'drizzle on pg', 'prisma', 'kysely', 'knex', 'typeorm', 'sequelize'];
+const WATCHED = [...JOINING, 'postgres', 'drizzle on postgres'];
 
 const TRANSACTIONS = {
   async pg(pool, work) {

@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from support import TESTS, Database, PgBouncer
-from support.clients import NODE, included
+from support.clients import NODE
 from support.commands import PATHS
 
 
@@ -16,7 +16,7 @@ class BehindPgBouncer(unittest.TestCase):
         self.addCleanup(database.drop)
         pooler = PgBouncer(database)
         self.addCleanup(pooler.stop)
-        clients = included("node", NODE)
+        clients = NODE
         variables = os.environ | PATHS | {"DATABASE_URL": pooler.url}
         command = ["node", "once-pooler.js", *clients]
         ran = subprocess.run(command, cwd=TESTS / "node", env=variables, capture_output=True, text=True, timeout=300, check=False)

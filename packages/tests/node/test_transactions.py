@@ -6,7 +6,6 @@ from pathlib import Path
 from unittest import mock
 
 from support import forms
-from support.clients import representative
 
 RUN_BY_NPM_TEST = {"conformance", "errors", "handlers", "time"}
 RUN_BY_ANOTHER_TEST = {"middleware", "reading", "testing", "tracers"}
@@ -14,7 +13,7 @@ RUN_BY_ANOTHER_TEST = {"middleware", "reading", "testing", "tracers"}
 
 class Node(forms.InNode):
     def test_tracers(self):
-        for tracer in representative("Node's tests of tracers", ["opentelemetry"], ["xray", "sentry", "datadog"]):
+        for tracer in "opentelemetry", "xray", "sentry", "datadog":
             with self.subTest(tracer), mock.patch.dict(os.environ, TRACER=tracer):
                 self.passes("tracers.test.js")
 

@@ -53,12 +53,11 @@ const invoke = TRACERS[process.env.TRACER]();
 
 const { deliver } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
-const { included } = require('./included');
 const { inboxOn, insert, open, orders } = require('./opened');
 
 const UNFENCED = ['kysely'];
 
-for (const name of included(Object.keys(require('./short-clients'))).filter((client) => client !== 'own')) {
+for (const name of Object.keys(require('./short-clients')).filter((client) => client !== 'own')) {
   test(`${name} works, and so do its guards`, async (t) => {
     const { db, run } = await open(t, name);
     let earlier;

@@ -19,11 +19,11 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from support import ALL_CASES, MODULES, ROOT, TESTS, Database, emulator
+from support import MODULES, ROOT, TESTS, Database, emulator
 from support.commands import INBOXCTL
 from support.environment import Environment
 
-ORDERS = int(os.environ.get("ORDERS", "100" if ALL_CASES else "50"))
+ORDERS = int(os.environ.get("ORDERS", "100"))
 RECEIVES_MAX = 10
 # Each poller kills its function in one of so many invocations.
 KILL_EVERY = 12
@@ -55,7 +55,18 @@ def install_python(folder):
         shutil.copy(ROOT / "examples/orders-python" / name, folder)
     # A build leaves files beside its source.
     source = shutil.copytree(ROOT / "packages/python", folder / "source")
-    run(sys.executable, "-m", "pip", "install", "--disable-pip-version-check", "--no-deps", "--target", folder, source)
+    run(
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        "--disable-pip-version-check",
+        "--no-deps",
+        "--no-build-isolation",
+        "--target",
+        folder,
+        source,
+    )
     shutil.rmtree(source)
     return [sys.executable, shutil.copy(TESTS / "python/bootstrap.py", folder), "orders"]
 

@@ -3,7 +3,6 @@
 import uuid
 from urllib.parse import urlsplit
 
-from support.clients import included
 from support.events import PLAIN, WithJournal, encode, kinesis, rabbitmq
 from support.waiting import wait_for_transactions
 
@@ -111,7 +110,7 @@ class Log(WithJournal):
         self.sql("ALTER TABLE lambda_inbox.inbox_parked ADD CONSTRAINT refuses CHECK (false)")
         self.addCleanup(self.sql, "ALTER TABLE lambda_inbox.inbox_parked DROP CONSTRAINT refuses")
         self.refuse("a1")
-        node = [("node", client) for client in included("node", ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"])]
+        node = [("node", client) for client in ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"]]
         for package in *node, ("python", "psycopg"), ("python", "sqlalchemy"):
             with self.subTest(package):
                 consumer = self.start(*package)

@@ -4,12 +4,11 @@ import random
 import threading
 
 import psycopg
-from support import ALL_CASES, PgBouncer
-from support.clients import included
+from support import PgBouncer
 from support.events import PLAIN, WAKE_UP, WithJournal, activemq, encode, kafka, kinesis, packed, rabbitmq
 
-NODE = included("node", ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"])
-PYTHON = included("python", ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"])
+NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"]
+PYTHON = ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"]
 BATCH = kinesis(("a1", "a", "?"), ("a2", "a", "?"), ("b1", "b", "?"), ("a3", "a", "?"))
 
 
@@ -276,7 +275,7 @@ class Deaths(WithJournal):
 class Kills(WithJournal):
     def check(self, language, client, options=None):
         # Each record is packed, and has five parts.
-        length = 60 if ALL_CASES else 24
+        length = 60
         stream = [(f"{n:03}", [(random.choice("abcdefg"), str(5 * n + part)) for part in range(5)]) for n in range(length)]
         poison = {f"{n:03}/2" for n in range(7, length, 15)}
         self.refuse(*poison)

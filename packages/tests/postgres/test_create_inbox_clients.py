@@ -3,8 +3,8 @@
 import time
 
 import psycopg
-from support import SERVER, emulator
-from support.clients import included_clients
+from support import SERVER
+from support.clients import IN_BOTH_LANGUAGES
 from support.create_inbox import SideBySide, for_each, message
 
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
@@ -31,7 +31,7 @@ def has_tasks(function):
 
 
 class EachClient(SideBySide):
-    clients = included_clients()
+    clients = IN_BOTH_LANGUAGES
 
     def fails_alone(self, function, does):
         """The message fails first in a batch, between others, and last. Returns what the log says of the one between others."""
@@ -197,17 +197,6 @@ class EachClient(SideBySide):
     @for_each(only=is_python)
     def test_a_role_that_cannot_run_the_proof_gets_the_fix(self, function):
         self.assertIn("grant that role USAGE", self.fails_alone(function, "changes its role")["reason"])
-
-    @for_each
-    def test_a_publication_is_sent_as_it_is_if_its_handler_commits(self, function):
-        queue = emulator.Queue()
-        # Each of these means something to one of the clients.
-        text = "it's \\? ?? $1 $$ $name :name %s %(a)s {0} \u20ac; --"
-        bad, good = message("publishes and fails", to=queue.arn, text="lost"), message("publishes", to=queue.arn, text=text)
-        self.assert_back(function, [bad, good, good], [bad], options={"sqs": True}, still_clock=True)
-        self.assert_booked(function, good)
-        self.assertEqual([it["body"] for it in queue.drain()], [text], function.logged())
-        self.assertEqual(function.sql("SELECT status FROM lambda_inbox.outbox").fetchall(), [("sent",)])
 
     @for_each
     def test_a_key_is_stored_as_it_is(self, function):

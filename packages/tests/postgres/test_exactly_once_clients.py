@@ -8,10 +8,9 @@ import unittest
 
 import psycopg
 from support import Consumer, Database, PgBouncer, is_chosen, record
-from support.clients import included
 
-NODE = included("node", ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize", "powertools"])
-PYTHON = included("python", ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg", "powertools"])
+NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize", "powertools"]
+PYTHON = ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg", "powertools"]
 
 
 class EveryClient:
@@ -174,7 +173,7 @@ class NotAwaited(unittest.TestCase):
         return database.one("SELECT balance FROM account"), consumer.logged()
 
     def test_a_claim_that_is_not_awaited_in_node_costs_nothing(self):
-        for client in NODE:
+        for client in (client for client in NODE if is_chosen("node", client)):
             with self.subTest(client):
                 balance, log = self.deliver("node", client)
                 self.assertEqual(balance, 1, log)

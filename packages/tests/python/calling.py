@@ -9,7 +9,7 @@ from unittest import mock
 import psycopg
 from python import still_clock
 from python.short_clients import CLIENTS, Client
-from python.test_python import Case
+from python.with_database import WithDatabase
 from support import record
 
 from lambda_inbox import create_inbox  # isort: skip
@@ -49,7 +49,7 @@ def raising(error):
     return call
 
 
-class Calling(Case):
+class Calling(WithDatabase):
     def setUp(self):
         self.reset()
 

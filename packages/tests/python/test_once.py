@@ -7,7 +7,7 @@ from contextvars import copy_context
 
 from psycopg.conninfo import make_conninfo
 from python.calling import BOTH_KINDS, Calling, pay, raising
-from support import INBOX, Database
+from support import INBOX, Database, is_chosen
 from support.wire import Wire
 
 from lambda_inbox import NotDone, Permanent, RetryAfter, create_inbox, exactly_once  # isort: skip
@@ -282,7 +282,8 @@ class LostQueries(Calling):
             usual = trips(function, "")
             self.assertEqual((trips(function, "1") - usual, trips(function, "1") - usual, len(self.wire.open_links())), (2, 1, 2))
 
-        self.for_each([*BOTH_KINDS, "psycopg2 by a function", "sqlalchemy on psycopg"], test)
+        others = [name for name in ("psycopg2 by a function", "sqlalchemy on psycopg") if is_chosen("python", name)]
+        self.for_each([*BOTH_KINDS, *others], test)
 
 
 class Refusals(Calling):

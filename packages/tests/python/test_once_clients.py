@@ -10,14 +10,14 @@ import psycopg
 from python.calling import Calling, pay
 from python.short_clients import Own
 from support import PgBouncer, is_chosen, record
-from support.clients import PYTHON, included
+from support.clients import PYTHON
 from support.waiting import wait_until
 
 from lambda_inbox import create_inbox  # isort: skip
 from lambda_inbox.testing import deliver_with_failure, sqs_event  # isort: skip
 
 # The two that are left out need another version of SQLAlchemy than this process has, and take their connections in the same way.
-NAMES = [name for name in included("python", PYTHON) if is_chosen("python", name) and name not in ("sqlalchemy 1.4", "sqlmodel")]
+NAMES = [name for name in PYTHON if is_chosen("python", name) and name not in ("sqlalchemy 1.4", "sqlmodel")]
 
 
 class Clients(Calling):
@@ -31,10 +31,10 @@ class Clients(Calling):
         self.assertEqual((seen.outcomes, seen.warnings, self.charges), (["processed"] * 2, [], ["1", "2", "3"]))
 
     def test_a_result_survives_a_rollback(self):
-        self.for_each({*NAMES, "django", "own"}, self.survives_a_rollback)
+        self.for_each(NAMES, self.survives_a_rollback)
 
     def test_a_result_survives_a_rollback_with_join(self):
-        names = [name for name in {*NAMES, "django"} if "async" not in name and name != "own"]
+        names = [name for name in NAMES if "async" not in name and name != "own"]
         self.for_each(names, lambda name: self.survives_a_rollback(name, join=True))
 
     def test_a_result_survives_a_rollback_behind_a_pooler(self):

@@ -17,7 +17,6 @@ from unittest import mock
 from python import still_clock
 from python.existing import Existing, put, run
 from support import ROOT, TESTS, record
-from support.clients import included
 from support.commands import PATHS
 from support.waiting import wait_until
 
@@ -35,7 +34,7 @@ class Chunk:
 class Process(Existing):
     def test_the_manual_lists_each_patch_and_no_import_runs_under_the_timer(self):
         variables = os.environ | PATHS | {"DATABASE_URL": self.database.url}
-        for arguments in *([name] for name in included("python", CLIENTS)), *([name, "join"] for name in included("python", JOINING)):
+        for arguments in *([name] for name in CLIENTS), *([name, "join"] for name in JOINING):
             with self.subTest(arguments):
                 output = subprocess.check_output([sys.executable, TESTS / "python/patched.py", *arguments], env=variables)
                 seen = json.loads(output.splitlines()[-1])

@@ -7,7 +7,6 @@ import os
 import subprocess
 import sys
 import time
-import unittest
 from contextlib import ExitStack, closing, suppress
 from types import SimpleNamespace
 from unittest import mock
@@ -17,9 +16,10 @@ import psycopg
 import psycopg2
 import sqlalchemy
 from python import still_clock
+from python.with_database import WithDatabase
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sessionmaker
-from support import ROOT, TESTS, Database, left_out_without, record
+from support import ROOT, TESTS, left_out_without, record
 
 sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox import Permanent, create_inbox, exactly_once
@@ -56,21 +56,7 @@ class Effect(Base):
     amount: Mapped[int] = mapped_column(nullable=True)
 
 
-class Case(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.database = Database()
-        cls.addClassCleanup(cls.database.drop)
-        cls.database.connection.execute("CREATE TABLE effect (id text PRIMARY KEY, amount int)")
-
-    def connecting(self):
-        def connect():
-            connection = psycopg.connect(self.database.url)
-            self.addCleanup(connection.close)
-            return connection
-
-        return connect
-
+class Case(WithDatabase):
     def url(self, driver):
         return self.database.url.replace("postgresql:", f"postgresql+{driver}:")
 

@@ -7,7 +7,7 @@ import sys
 import unittest
 
 from support import ROOT, TESTS, Database
-from support.clients import PYTHON, representative
+from support.clients import PYTHON
 
 # One process has one version of SQLAlchemy, and an adapter has no guards.
 CLIENTS = [it for it in PYTHON if it not in ("sqlalchemy 1.4", "sqlmodel", "own")]
@@ -41,6 +41,6 @@ class Tracers(unittest.TestCase):
 
     def test_each_client_works_below_a_tracer(self):
         # The tracer of Powertools is X-Ray's.
-        for tracer in representative("Python's tests of tracers", ["opentelemetry"], ["xray", "datadog", "sentry"]):
+        for tracer in "opentelemetry", "xray", "datadog", "sentry":
             with self.subTest(tracer):
                 self.works_below(tracer, traces=TRACED_CLIENT[tracer])

@@ -4,7 +4,6 @@ import unittest
 from dataclasses import replace
 
 from support import is_chosen
-from support.clients import included
 
 from services.generate import generate
 from services.judge import Delivery, judge
@@ -23,8 +22,7 @@ def is_quick(program):
 
 def drawn(language):
     """For each client, one program for each feature, and one without any."""
-    # The test without join needs psycopg2.
-    clients = [client for client in CLIENTS[language] if included(language, [client]) or client == "psycopg2"]
+    clients = CLIENTS[language]
     chosen = {}
     for seed in range(2000):
         program = generate(language, seed)

@@ -29,14 +29,13 @@ SERVER = os.environ["DATABASE_URL"]
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 MIGRATIONS = [file.read_text() for file in sorted((ROOT / "migrations").glob("*.sql"))]
 ACCOUNT = "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL); INSERT INTO account VALUES (1, 0)"
-# `make test` disables this, so some tests run fewer cases.
-ALL_CASES = os.environ.get("ALL_CASES") != "off"
 INBOX = ("CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT)
 
 
 def is_chosen(language, client):
-    """CLIENT=knex runs only the clients with this word in their name or language."""
-    return os.environ.get("CLIENT", "") in f"{language} {client}"
+    """CLIENT=knex runs only the clients with this word in their name or language. CLIENT=pg,psycopg lists exact names."""
+    chosen = os.environ.get("CLIENT", "")
+    return client in chosen.split(",") if "," in chosen else chosen in f"{language} {client}"
 
 
 def find_program(*names):

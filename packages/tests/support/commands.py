@@ -9,11 +9,10 @@ from pathlib import Path
 from forking import start_python
 
 from support import MODULES, ROOT
-from support.clients import representative
 
 NODE_DRIVERS = ["pg", "postgres"]
 PYTHON_DRIVERS = ["psycopg", "psycopg2", "asyncpg"]
-DRIVERS = representative("the tests of the commands", ["pg", "psycopg"], others=["postgres", "psycopg2", "asyncpg"])
+DRIVERS = ["pg", "psycopg", "postgres", "psycopg2", "asyncpg"]
 INBOXCTL = Path(MODULES).parents[2] / "debug/inboxctl"
 # With these variables, a program finds both packages and all clients.
 PATHS = {"NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}

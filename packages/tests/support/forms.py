@@ -12,7 +12,6 @@ from contextlib import ExitStack, redirect_stdout
 import psycopg
 
 from support import ROOT, TESTS
-from support.clients import NODE, left_out
 from support.commands import PATHS
 
 sys.path.insert(0, str(ROOT / "packages/python"))
@@ -32,7 +31,7 @@ def outcomes(results):
 
 class InNode(unittest.TestCase):
     def passes(self, file):
-        variables = os.environ | PATHS | {"LEFT_OUT_CLIENTS": ",".join(left_out("node", NODE))}
+        variables = os.environ | PATHS
         ran = subprocess.run(["node", file], cwd=TESTS / "node", env=variables, capture_output=True, text=True, timeout=600, check=False)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
 

@@ -1,6 +1,8 @@
-"""Ports for servers that run in another process, and that cannot report a port of their own choice."""
+"""Ports for the tests' servers and relays."""
 
 import socket
+
+_used_ports = set()
 
 
 def reserve_port():
@@ -23,4 +25,11 @@ def release_port(reservation):
 
 
 def free_port():
-    return release_port(reserve_port())
+    """A port that this process has not used before.
+
+    A consumer keeps one handler and pool for each URL, so a test that got an earlier test's port would inherit their state."""
+    while True:
+        port = release_port(reserve_port())
+        if port not in _used_ports:
+            _used_ports.add(port)
+            return port

@@ -1,7 +1,6 @@
 """`migrate` of both packages with each driver, and its script in psql. Each way goes on from any other."""
 
 import functools
-import itertools
 import os
 import subprocess
 import time
@@ -10,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
-from support import ACCOUNT, ALL_CASES, ROOT, Consumer, Database, PgBouncer, find_program, record
+from support import ACCOUNT, ROOT, Consumer, Database, PgBouncer, find_program, record
 from support.commands import DRIVERS, command
 
 FILES = sorted((ROOT / "migrations").glob("*.sql"))
@@ -44,11 +43,10 @@ class Migrate(unittest.TestCase):
         dumps = (ROOT / "crates/lambda-inbox/tests/formats").glob("*.sql")
         by_hand = "CREATE SCHEMA lambda_inbox;" + "".join(file.read_text() for file in FILES[:4])
         states = [(0, ""), (4, by_hand), *((dump.stem.split("-")[0], dump.read_text()) for dump in sorted(dumps))]
-        for (version, sql), driver in zip(states, itertools.cycle(DRIVERS)):
-            ways = WAYS if ALL_CASES else [driver, "inboxctl"]
+        for version, sql in states:
             shapes = set()
             first = f"were up to date: version {LATEST}." if int(version) == LATEST else f"went from version {version} to {LATEST}."
-            for way, next_way in zip(ways, [*ways[1:], ways[0]]):
+            for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
                 with self.subTest(way, version=version):
                     database = self.database(sql)
                     self.says(migrate(way, database.url), first)

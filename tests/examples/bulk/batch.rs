@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use super::sale::{self, POISONS};
 use super::stock::{Function, TRIGGER, assert_booked_once};
-use super::workload;
 
 const SIZE: usize = 1_000;
 
@@ -23,7 +22,7 @@ pub(crate) fn good(sales: impl IntoIterator<Item = usize>) -> Value {
 
 #[tokio::test]
 async fn one_poison_row_never_takes_the_batch_with_it() {
-    let size = workload(SIZE, 100);
+    let size = SIZE;
     for function in Function::BOTH {
         let mut world = function.world().await;
         let mut process = function.start(&world).await;

@@ -10,7 +10,6 @@ use sqlx::Connection;
 use super::batch::{good, record};
 use super::sale::{ITEMS, id, item};
 use super::stock::{CLAIM_WAIT, Function, assert_booked_once, lock_item};
-use super::workload;
 
 /// Of a batch.
 const SIZE: usize = 400;
@@ -25,7 +24,7 @@ async fn batches_that_overlap_count_each_sale_once_and_lose_none() {
         let mut world = function.world().await;
         let mut left = function.start(&world).await;
         let mut right = function.start(&world).await;
-        for round in 0..workload(5, 2) {
+        for round in 0..5 {
             let start = round * 3 * HALF;
             let first = good(start..start + SIZE);
             // In the other order, and half of it in both.

@@ -7,7 +7,6 @@ use lambda_inbox_testkit::queue::{QueueConfig, Simulator};
 
 use super::sale::{POISONS, good};
 use super::stock::{Function, assert_booked_once};
-use super::workload;
 
 const SEED: u64 = 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -17,8 +16,8 @@ const INVOCATIONS_MAX: u64 = 100;
 
 #[tokio::test]
 async fn every_good_sale_is_counted_once_and_poison_ends_in_the_dead_letter_queue() {
-    let sales = workload(3_000, 1_300);
-    let poison_per_kind = workload(3, 1);
+    let sales: usize = 3_000;
+    let poison_per_kind = 3;
     for function in Function::BOTH {
         for batch_size in [1_000, 10_000] {
             let context = format!("{function:?}, batches of {batch_size}");

@@ -94,7 +94,7 @@ async fn another_schema_is_named_once_in_a_log_that_begins_later() {
     let connector = lambda_inbox_connect::Connector::from_variables(read).unwrap();
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
-    let _here = tracing::subscriber::set_default(subscriber.finish());
+    let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
     for _ in 0..2 {
         let until = tokio::time::Instant::now() + PATIENCE;
         connector.connect(until).await.unwrap();

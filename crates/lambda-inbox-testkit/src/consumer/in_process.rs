@@ -111,8 +111,8 @@ fn log_subscriber() -> Dispatch {
         .with_filter(|metadata| metadata.target() == other_connections::WARNING_TARGET)
         .or_else(TestWriter::new());
     let builder = tracing_subscriber::fmt().with_writer(writer).without_time();
-    other_connections::with_filter(builder.with_max_level(LevelFilter::TRACE).finish(), filter)
-        .into()
+    let subscriber = builder.with_max_level(LevelFilter::TRACE).finish();
+    crate::log::dispatch(other_connections::with_filter(subscriber, filter))
 }
 
 async fn call<S, E>(service: &mut S, event: Value, time_left: Duration) -> Result<Vec<u8>, String>
@@ -235,7 +235,7 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         let file = std::sync::Arc::new(log.reopen().unwrap());
         let subscriber = tracing_subscriber::fmt().with_writer(file).finish();
-        let _here = tracing::subscriber::set_default(subscriber);
+        let _here = crate::log::capture(subscriber);
         let fail = async |_: LambdaEvent<Value>| Err::<(), _>("run the migrations");
         let mut consumer = InProcess::new(service_fn(fail));
         let _ = consumer.invoke(Value::Null, TIME_LEFT).await;

@@ -123,12 +123,11 @@ mod tests {
             ("trace", true),
             ("warn,aws_smithy_runtime::client=trace", true),
         ] {
-            tracing::subscriber::with_default(subscriber(level), || {
-                const SDK: &str = "aws_smithy_runtime::client";
-                assert_eq!(enabled!(target: SDK, Level::DEBUG), has_debug, "{level}");
-                assert!(!enabled!(target: SDK, Level::TRACE), "{level}");
-                assert!(enabled!(target: "lambda_runtime::layers::trace", Level::INFO));
-            });
+            let _here = lambda_inbox_testkit::log::capture(subscriber(level));
+            const SDK: &str = "aws_smithy_runtime::client";
+            assert_eq!(enabled!(target: SDK, Level::DEBUG), has_debug, "{level}");
+            assert!(!enabled!(target: SDK, Level::TRACE), "{level}");
+            assert!(enabled!(target: "lambda_runtime::layers::trace", Level::INFO));
         }
     }
 
@@ -143,8 +142,8 @@ mod tests {
             let log = tracing_subscriber::fmt()
                 .with_env_filter(filter_directives(level))
                 .finish();
-            let is_on =
-                tracing::subscriber::with_default(log, || tracing::enabled!(tracing::Level::WARN));
+            let _here = lambda_inbox_testkit::log::capture(log);
+            let is_on = tracing::enabled!(tracing::Level::WARN);
             assert_eq!(is_on, warns, "{level}");
         }
     }

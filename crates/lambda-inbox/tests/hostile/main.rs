@@ -2,7 +2,7 @@
 //! Each message must have exactly one effect, and no handler may harm another message. What is published goes out if and
 //! only if it has committed.
 //!
-//! `make test` runs fixed seeds. `make hostile` searches with new seeds, for as long as one likes.
+//! `make test-all` runs fixed seeds. `make hostile` searches with new seeds, for as long as one likes.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -105,7 +105,7 @@ impl Arguments {
             .filter(is_chosen)
             .collect();
         let budget = if of_sqs { ON_SQS } else { ON_OTHER_SOURCES };
-        // As a part of `make test` it must end before the test runner stops it.
+        // As a part of `make test-all` it must end before the test runner stops it.
         let end = if is_search() {
             budget.search_time() + SHRINK_TIME
         } else {
@@ -169,7 +169,7 @@ fn names(option: &str, known: &[&str]) -> Vec<String> {
     names
 }
 
-/// Whether `make hostile` has started this run, as opposed to `make test`.
+/// Whether `make hostile` has started this run, as opposed to `make test-all`.
 pub(crate) fn is_search() -> bool {
     text("search").is_some()
 }

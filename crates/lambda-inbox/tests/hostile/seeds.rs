@@ -7,17 +7,10 @@ use crate::menu::{Budget, is_search};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Instant;
 
-/// With `ALL_CASES=off`, as in `make test`, no generator runs more seeds than this.
-const REDUCED_SEEDS_MAX: u64 = 6;
-
 /// The seeds to run. A search yields at least one, and ends when its time is up.
 pub(crate) fn seeds(budget: Budget) -> Box<dyn Iterator<Item = u64> + Send> {
     if !is_search() {
-        let last = match std::env::var("ALL_CASES").as_deref() {
-            Ok("off") => budget.fixed_seeds.min(REDUCED_SEEDS_MAX),
-            _ => budget.fixed_seeds,
-        };
-        return Box::new(1..=last);
+        return Box::new(1..=budget.fixed_seeds);
     }
     let deadline = Instant::now() + budget.search_time();
     let more = std::iter::from_fn(move || (Instant::now() < deadline).then(random_seed));

@@ -223,10 +223,8 @@ async fn the_log_has_the_cause_of_a_client_error_but_not_the_servers_text() {
         env!("CARGO_TARGET_TMPDIR"),
         std::process::id()
     );
-    // With a single subscriber, `tracing` lets another test's thread disable a callsite.
-    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let subscriber = tracing_subscriber::fmt().with_writer(File::create(&path).unwrap());
-    let _here = tracing::subscriber::set_default(subscriber.finish());
+    let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
     let fail = async |message: &SqsMessage, tx: &Transaction<'_>| {
         if message.body.as_deref() == Some("1") {
             tx.batch_execute("SELECT 's3cret'::int").await?;

@@ -130,7 +130,7 @@ async fn the_claims_wait_is_the_roles_own_and_what_it_lacks_is_named_once() {
     let world = World::new().await;
     let lines = Lines::default();
     let subscriber = tracing_subscriber::fmt().json().with_writer(lines.clone());
-    let _here = tracing::subscriber::set_default(subscriber.finish());
+    let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
     let sql = format!(
         "ALTER DATABASE \"{}\" SET lock_timeout = '100ms'",
         world.database.name()

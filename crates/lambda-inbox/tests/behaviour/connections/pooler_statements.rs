@@ -42,7 +42,7 @@ fn consumer(inbox: InboxBuilder, kind: &'static str, meeting: Arc<Barrier>) -> I
 async fn charge_and_refund(world: &World, connector: impl Fn() -> Connector) -> String {
     let lines = Lines::default();
     let subscriber = tracing_subscriber::fmt().json().with_writer(lines.clone());
-    let _here = tracing::subscriber::set_default(subscriber.finish());
+    let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
     let meeting = Arc::new(Barrier::new(2));
     let [charge, refund] = ["charge", "refund"]
         .map(|kind| consumer(world.inbox_on(connector()), kind, Arc::clone(&meeting)));

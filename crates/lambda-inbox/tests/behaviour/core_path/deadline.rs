@@ -166,7 +166,7 @@ async fn a_function_with_less_time_than_the_reserve_works_and_is_told() {
     let world = World::new().await;
     let lines = Lines::default();
     let subscriber = tracing_subscriber::fmt().with_writer(lines.clone());
-    let _here = tracing::subscriber::set_default(subscriber.finish());
+    let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
     let inbox = world.inbox().reserve(2 * MINUTE).build().unwrap();
     let quick = inbox.text_handler(store_effect);
     assert_eq!(world.deliver(&quick, MINUTE, one("m-1")).await, Ok(vec![]));

@@ -1,4 +1,4 @@
-//! The path of an SQS message: claim, handler, commit and response. `make test-core` runs these.
+//! The path of an SQS message: claim, handler, commit and response.
 
 mod batch;
 mod concurrent_deliveries;

@@ -3,7 +3,7 @@
 use crate::support::{MINUTE, World, many, one, store_effect};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{HandlerError, Inbox, Message, OutagePolicy, Outcome};
-use lambda_inbox_testkit::postgres::TestDatabase;
+use lambda_inbox_testkit::postgres::{Cluster, TestDatabase};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -127,7 +127,9 @@ async fn a_database_without_the_inbox_is_told_with_the_fix() {
 
 #[tokio::test]
 async fn a_wrong_password_is_told_and_shows_no_password() {
-    let world = World::new().await;
+    // The server in DATABASE_URL may trust local connections.
+    let cluster = Cluster::start().await.unwrap();
+    let world = World::on(TestDatabase::create_on(&cluster.options()).await.unwrap()).await;
     let role = world
         .database
         .create_role(&[])
@@ -140,13 +142,9 @@ async fn a_wrong_password_is_told_and_shows_no_password() {
         .unwrap()
         .text_handler(store_effect);
     let answer = world.deliver(&service, MINUTE, one("m-1")).await;
-    if let Err(error) = answer {
-        assert!(!error.contains("hunter2"), "{error}");
-        assert!(error.contains("SQLSTATE 28P01"), "{error}");
-    } else {
-        // A server that trusts the loopback asks for no password.
-        assert_eq!(answer, Ok(vec![]));
-    }
+    let error = answer.unwrap_err();
+    assert!(!error.contains("hunter2"), "{error}");
+    assert!(error.contains("SQLSTATE 28P01"), "{error}");
 }
 
 /// An invocation waits for its first connection only; where that does not come free in time, the

@@ -39,7 +39,7 @@ async fn only_a_write_through_the_pool_is_named_and_no_statement_is_logged() {
         log.with_max_level(LevelFilter::TRACE).finish(),
         "info".into(),
     );
-    let _here = tracing::subscriber::set_default(log);
+    let _here = lambda_inbox_testkit::log::capture(log);
     let world = World::new().await;
     let service = service(&world);
 
@@ -61,7 +61,7 @@ async fn log_of<S: Subscriber + Send + Sync>(
 ) -> String {
     world.clear().await;
     let lines = Lines::default();
-    let _here = tracing::subscriber::set_default(subscriber(lines.clone()));
+    let _here = lambda_inbox_testkit::log::capture(subscriber(lines.clone()));
     let answer = invoke(&service(world), MINUTE, many(["writes", "writes too"])).await;
     assert_eq!(answer, Ok(vec![]));
     lines.text()

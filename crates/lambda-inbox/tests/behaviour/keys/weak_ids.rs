@@ -44,7 +44,7 @@ async fn assert_two_events_are_booked(cases: &[(KeyStrategy, Record)], warning: 
     for (case, (key, record)) in cases.iter().enumerate() {
         let lines = Lines::default();
         let log = tracing_subscriber::fmt().with_writer(lines.clone());
-        let _here = tracing::subscriber::set_default(log.finish());
+        let _here = lambda_inbox_testkit::log::capture(log.finish());
         let service = world
             .inbox()
             .key(key.clone())
@@ -131,7 +131,7 @@ async fn a_hash_of_something_else_is_a_key_with_one_warning() {
     let world = World::new().await;
     let lines = Lines::default();
     let log = tracing_subscriber::fmt().with_writer(lines.clone());
-    let _here = tracing::subscriber::set_default(log.finish());
+    let _here = lambda_inbox_testkit::log::capture(log.finish());
     let batch = copies(&fifo("{}", SHA1), &["m-1", "m-2"]);
     let reports = reports(&world, |inbox| inbox.key(DeduplicationId::new()), [batch]).await;
     assert_eq!(outcomes(&reports), [Processed, Duplicate]);

@@ -163,7 +163,7 @@ async fn no_body_and_no_password_reaches_a_log_line() {
         .with_writer(lines.clone())
         .finish();
     {
-        let _here = tracing::subscriber::set_default(subscriber);
+        let _here = lambda_inbox_testkit::log::capture(subscriber);
         let text = world.inbox().build().unwrap().text_handler(store_effect);
         let typed = world.inbox_on(options).build().unwrap().handler(typed);
         for body in [
@@ -199,7 +199,7 @@ async fn a_failure_and_a_duplicate_leave_one_line_each_with_key_outcome_and_reas
         .with_writer(lines.clone())
         .finish();
     {
-        let _here = tracing::subscriber::set_default(subscriber);
+        let _here = lambda_inbox_testkit::log::capture(subscriber);
         let by_order = lambda_inbox::key::KeyStrategy::attribute("order-id");
         let service = world.inbox().key(by_order).build().unwrap();
         let service = service.text_handler(by_body);
@@ -254,7 +254,7 @@ async fn a_duplicate_with_a_lasting_id_is_a_warning() {
         .with_max_level(tracing::Level::WARN)
         .with_writer(lines.clone())
         .finish();
-    let _here = tracing::subscriber::set_default(subscriber);
+    let _here = lambda_inbox_testkit::log::capture(subscriber);
     let service = world.inbox().build().unwrap().text_handler(by_body);
     let lasting = "ffff1234-5678-7abc-8def-0123456789ab";
     let dated = "019b8b74-1800-7abc-8def-0123456789ab";
@@ -284,7 +284,7 @@ async fn spans_carry_opentelemetrys_names_and_a_link_to_the_producer() {
     let subscriber =
         tracing_subscriber::registry().with(tracing_opentelemetry::layer().with_tracer(tracer));
     {
-        let _here = tracing::subscriber::set_default(subscriber);
+        let _here = lambda_inbox_testkit::log::capture(subscriber);
         let service = world.inbox().build().unwrap().text_handler(store_effect);
         let header = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1";
         let record = Record::new("x")

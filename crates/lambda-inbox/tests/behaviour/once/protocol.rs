@@ -179,7 +179,7 @@ async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
     let world = World::new().await;
     let lines = Lines::default();
     let subscriber = tracing_subscriber::fmt().with_writer(lines.clone());
-    let _log = tracing::subscriber::set_default(subscriber.finish());
+    let _log = lambda_inbox_testkit::log::capture(subscriber.finish());
     let service = world.inbox().build().unwrap().text_handler(handler);
     let answer = world.deliver(&service, MINUTE, many(["fits", "long", "nul"]));
     assert_eq!(answer.await, Ok(vec![]));

@@ -72,7 +72,7 @@ async fn tracing_does_not_change_a_messages_id() {
             // The recipe's test covers the default, which is to activate the context.
             let layer = is_traced.then(|| layer.with_context_activation(false));
             let subscriber = tracing_subscriber::registry().with(layer);
-            let _guard = tracing::subscriber::set_default(subscriber);
+            let _guard = lambda_inbox_testkit::log::capture(subscriber);
             assert_eq!(
                 world.deliver(&service, MINUTE, event.clone()).await,
                 Ok(vec![])

@@ -1,7 +1,7 @@
 //! Random FIFO traffic with failures, busy keys, short deadlines and second deliveries: whatever
 //! happens, what has committed of a group is a prefix of what was sent, in order, each once.
 
-use crate::support::{World, invoke, runs_all_cases};
+use crate::support::{World, invoke};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{Handler, HandlerError, InboxService, Message};
 use lambda_inbox_testkit::consumer::{Consumer, Invocation};
@@ -207,7 +207,7 @@ fn what_has_committed_of_a_group_is_always_a_prefix_of_what_was_sent() {
         .build()
         .unwrap();
     let config = Config {
-        cases: if runs_all_cases() { 16 } else { 6 },
+        cases: 16,
         failure_persistence: None,
         ..Config::default()
     };

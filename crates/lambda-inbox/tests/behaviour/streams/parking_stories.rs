@@ -1,7 +1,7 @@
 //! The stories of `tests/conformance/parking`, with each kind of handler.
 
 use super::parking::{BOOKING, booked, items, sql, world};
-use crate::support::{MINUTE, World, runs_all_cases};
+use crate::support::{MINUTE, World};
 use lambda_inbox::sqlx;
 use lambda_inbox_testkit::source::{Item, Source};
 use serde_json::{Value, json};
@@ -116,12 +116,7 @@ async fn tell_all(kind: usize) {
     let stories: Vec<Value> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     let world = world().await;
     sql(&world, FAULTS).await;
-    for (number, story) in stories.into_iter().enumerate() {
-        // In a reduced run, the plain handler follows each story, and the other kinds take turns.
-        let other_kind = 1 + number % (BOOKING.len() - 1);
-        if !runs_all_cases() && kind != 0 && kind != other_kind {
-            continue;
-        }
+    for story in stories {
         sql(&world, EMPTY).await;
         tell(&story, kind, &world).await;
     }

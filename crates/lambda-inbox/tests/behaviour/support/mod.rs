@@ -39,11 +39,6 @@ const OPEN_TRANSACTIONS: &str = "SELECT pid, state, query FROM pg_stat_activity 
     WHERE datname = $1 AND backend_type <> 'autovacuum worker' \
     AND (xact_start IS NOT NULL OR state = 'idle in transaction (aborted)')";
 
-/// False with `ALL_CASES=off`, as in `make test`.
-pub(crate) fn runs_all_cases() -> bool {
-    std::env::var("ALL_CASES").as_deref() != Ok("off")
-}
-
 pub(crate) struct World {
     /// To the test's database.
     shared: KeptConnection,

@@ -1,0 +1,17 @@
+'use strict';
+
+// The handler for the dumps' calls.json. The call returns the order's `result`, or has an unknown outcome if that is null.
+
+const { createInbox } = require('lambda-inbox');
+const { Pool } = require('pg');
+
+const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }));
+
+exports.handler = inbox.handler(async ({ body: order }, tx) => {
+  const result = await inbox.once('charge', order.id, () => {
+    console.log('calling the card service');
+    if (order.result === null) throw new Error('the response was lost');
+    return order.result;
+  });
+  await tx.query('INSERT INTO charge VALUES ($1, $2)', [order.id, result]);
+});
