@@ -1,11 +1,11 @@
-# Two commands matter: `make demo` shows the product at work, `make test` tests it in Rust, Node and Python.
+# Two commands matter: `make demo` shows the product at work, `make test` tests its core in Rust, Node and Python.
 # Each finds or installs what it needs; CARGO_TARGET_DIR is honoured everywhere.
 
 SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-all test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
 
 # Builds the programs that the packages' tests start, and runs the script that has the target's name.
 define run-package-tests
@@ -35,13 +35,21 @@ help: ## Show this list
 
 ##@ Develop
 
-test-core: ## Test the core path in Rust, Node and Python (about a minute)
+test: ## Test the core in Rust, Node and Python (ONLY="SUITE TEST" runs a part)
+ifneq (,$(ARGS))
+	@$(MAKE) --no-print-directory test-rust
+else ifneq (,$(filter-out off,$(ALL_TESTS))$(RUNTIMES))
+	@$(MAKE) --no-print-directory test-all
+else
 	@scripts/dev/prerequisites test
-	@scripts/with-postgres scripts/test --core
+	@scripts/with-postgres scripts/test core "$$ONLY"
+endif
 
-test: ## Test all three languages (ALL_TESTS=on: every case; ARGS=NAME: Rust tests)
-	@scripts/dev/prerequisites test
-	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
+test-core: test
+
+test-all: ## Test all crates, examples, clients and earlier releases
+	@scripts/dev/prerequisites test-all
+	@scripts/with-postgres scripts/test all
 
 format: ## Format Rust, Python, JavaScript and TypeScript
 	@scripts/lint --format
@@ -58,7 +66,7 @@ docs: ## Check the manual's links, and build it as a book
 ##@ Test one part (tests/README.md lists the prerequisites)
 
 test-rust: ## Run only the Rust tests (ARGS=NAME)
-	@scripts/with-postgres --pgbouncer --redis scripts/test --rust $(ARGS)
+	@scripts/with-postgres --pgbouncer --redis scripts/test rust $(ARGS)
 
 test-packages: ## Run only the Node and Python tests (ARGS=FILE CLIENT=knex)
 	$(run-package-tests)
@@ -86,13 +94,13 @@ test-install: ## Test the quickstart and the install commands against the last c
 
 test-postgres: ## Run the Rust tests on another PostgreSQL (VERSION=14 to 18)
 	@case "$(VERSION)" in 14 | 15 | 16 | 17 | 18) ;; *) echo "say which: make test-postgres VERSION=16 (or 14, 15, 17, 18)" >&2; exit 2 ;; esac
-	@POSTGRES_VERSION=$(VERSION) scripts/with-postgres --pgbouncer --redis scripts/test --rust $(ARGS)
+	@POSTGRES_VERSION=$(VERSION) scripts/with-postgres --pgbouncer --redis scripts/test rust $(ARGS)
 
 test-valkey: ## Run the Rust tests for Redis on Valkey
-	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --rust --profile valkey $(ARGS)
+	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test rust --profile valkey $(ARGS)
 
 test-pgbouncer: ## Run the pooler tests on a PgBouncer that tracks prepared statements
-	@scripts/dev/with-tracking-pgbouncer scripts/with-postgres scripts/test --rust --profile pgbouncer $(ARGS)
+	@scripts/dev/with-tracking-pgbouncer scripts/with-postgres scripts/test rust --profile pgbouncer $(ARGS)
 
 test-runtimes: ## Test the packages on the deployed Node and Python (RUNTIMES=oldest: a smoke test)
 	$(run-package-tests)

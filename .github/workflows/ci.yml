@@ -57,7 +57,7 @@ jobs:
           key: ci-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', '**/package-lock.json', '**/requirements.txt', 'scripts/tool') }}
       - name: Make room for the builds
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-      # The scripts install these only as root. The tests start their own servers.
+      # .ci/run installs these only as root. The tests start their own servers.
       - &install-servers
         name: Install the servers' programs
         run: |
