@@ -1,0 +1,7 @@
+import os
+
+import fares
+
+
+def handler(event, context):
+    return {"batchItemFailures": [], "fare": fares.ADULT, "variables": dict(os.environ)}

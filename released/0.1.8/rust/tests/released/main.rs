@@ -1,0 +1,12 @@
+//! What release 0.1.8 added, used as its users do. If a test fails, fix the product: see `released/README.md`.
+
+// This code is never edited, so it cannot follow deprecations and new lints.
+#![allow(warnings, clippy::all)]
+
+mod ferry;
+mod handlers;
+#[path = "../../../../0.1/rust/tests/released/json.rs"]
+mod json;
+mod operating;
+#[path = "../../../../0.1/rust/tests/released/shop.rs"]
+mod shop;
