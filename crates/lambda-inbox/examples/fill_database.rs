@@ -7,7 +7,10 @@ use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::postgres::PgConnectOptions;
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
-use lambda_inbox::{BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message, OutboxIds};
+use lambda_inbox::{
+    BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message, OutboxIds, once,
+};
+use serde_json::Value;
 use serde_json::value::RawValue;
 use std::time::UNIX_EPOCH;
 use tower::ServiceExt;
@@ -41,6 +44,14 @@ async fn check_and_publish(
 ) -> Result<(), HandlerError> {
     check_body(record, tx).await?;
     publish_or_fail(record, tx).await
+}
+
+/// The call returns the order's `result`, or has an unknown outcome if that is null.
+async fn charge(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+    let id = order.body["id"].as_str().ok_or("the order has no ID")?;
+    let result = order.body["result"].as_str().ok_or("the response was lost");
+    once("charge", id, async { Ok(result?.to_owned()) }).await?;
+    Ok(())
 }
 
 /// Invokes the service with `event`, and returns whether the invocation succeeded.
@@ -93,6 +104,8 @@ async fn main() -> Result<(), BoxError> {
             deliver(service.clone(), event.get()).await? || deliver(service, event.get()).await?;
         assert_eq!(succeeded, !event.get().contains("aws:kafka"));
     }
+    let calls: Vec<&RawValue> = serde_json::from_str(include_str!("../tests/formats/calls.json"))?;
+    assert!(deliver(inbox().build()?.handler(charge), calls[0].get()).await?);
     let claim = "BEGIN; SELECT lambda_inbox.claim('payments', 'from-sql')";
     for sql in [claim, "COMMIT"] {
         sqlx::raw_sql(sql).execute(&mut connection).await?;

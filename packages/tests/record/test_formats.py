@@ -1,9 +1,11 @@
 """In a database of each release, the packages take duplicates for duplicates."""
 
 import json
+import tempfile
 import unittest
 
-from support import ALL_CASES, ROOT, Consumer, Database, record
+from support import ROOT, TESTS, Consumer, Database, record
+from support.commands import command
 
 PACKAGES = [("node", "pg"), ("python", "psycopg")]
 FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
@@ -12,6 +14,8 @@ BOOKED = json.loads((FORMATS / "event.json").read_text(encoding="utf-8"))["Recor
 SOURCES = json.loads((FORMATS / "sources.json").read_text(encoding="utf-8"))
 # Of each event, the release has processed the first record and stored the other two.
 STORED = json.loads((FORMATS / "stored.json").read_text(encoding="utf-8"))
+# Each language has stored three results, and left one call unknown.
+CALLS = [message for event in json.loads((FORMATS / "calls.json").read_bytes()) for message in event["Records"]]
 NAMES = "activemq:orders dynamodb:orders kafka:node kafka:orders kafka:python kinesis:orders rabbitmq:orders"
 # A record whose invocation has died runs alone.
 WAKE = [{"lambdaInbox": "parked", "source": it} for it in NAMES.split()] * 2
@@ -22,12 +26,11 @@ class Formats(unittest.TestCase):
         dumps = sorted(FORMATS.glob("*.sql"))
         self.assertTrue(dumps)
         attributes = [None, "payment-id"]
-        for number, dump in enumerate(dumps):
+        for dump in dumps:
             database = Database(dump)
             self.addCleanup(database.drop)
-            for position, (language, client) in enumerate(PACKAGES):
-                # In a reduced run, the languages take turns, so each dump still meets both languages and both keys.
-                for attribute in attributes if ALL_CASES else [attributes[(number + position) % 2]]:
+            for language, client in PACKAGES:
+                for attribute in attributes:
                     with self.subTest(dump.name, language=language, attribute=attribute):
                         database.connection.execute("UPDATE account SET balance = 0")
                         consumer = Consumer(language, client, database.url, {"attribute": attribute})
@@ -50,6 +53,9 @@ class Formats(unittest.TestCase):
 
     def test_each_record_that_version_25_has_kept_runs_once(self) -> None:
         self.each_record_runs_once("25.sql", STORED)
+
+    def test_each_record_that_version_26_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("26.sql", STORED)
 
     def each_record_runs_once(self, dump: str, stored_events: list[dict]) -> None:
         stored = 2 * len(stored_events)
@@ -76,6 +82,26 @@ class Formats(unittest.TestCase):
                 self.addCleanup(consumer.stop)
                 self.assertEqual(consumer.deliver([record()]), [])
                 self.assertIn("till reads arn:", consumer.logged())
+
+    def test_the_results_of_version_26_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
+        orders = [json.loads(message["body"]) for message in CALLS]
+        results = [(order["id"], order["result"]) for order in orders if order["result"] is not None]
+        for language, client in PACKAGES:
+            with self.subTest(language), tempfile.NamedTemporaryFile("w") as event:
+                database = Database(FORMATS / "26.sql")
+                self.addCleanup(database.drop)
+                database.connection.execute("CREATE TABLE charge (id text, result text)")
+                print(json.dumps({"Records": CALLS}), file=event, flush=True)
+                for charges in [], results:
+                    ran = command(
+                        client, "invoke", event.name, "--handler", "cashier.handler", cwd=TESTS / language, DATABASE_URL=database.url
+                    )
+                    self.assertNotIn("calling the card service", ran.stdout + ran.stderr)
+                    self.assertEqual(ran.stdout.count("-4: poison"), 3, ran.stdout + ran.stderr)
+                    self.assertCountEqual(database.connection.execute("TABLE charge"), charges)
+                    # Without their keys, the messages reach the handler.
+                    database.connection.execute("TRUNCATE lambda_inbox.inbox")
+                self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.unknown_calls() WHERE started_at < '2025-01-01'"), 3)
 
     def booked_after(self, events: list[dict], consumer: Consumer, database: Database) -> int:
         for event in events:

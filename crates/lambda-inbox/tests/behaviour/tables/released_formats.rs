@@ -1,12 +1,12 @@
 //! A database of each release opens whole. The dumps are in `tests/formats`.
 
 use crate::support::{MINUTE, World, ask, store_id};
-use lambda_inbox::Outcome::{Duplicate, Processed};
+use lambda_inbox::Outcome::{Duplicate, Poison, Processed};
 use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
-use lambda_inbox::{HandlerError, Message, OutboxIds};
+use lambda_inbox::{HandlerError, Message, OutboxIds, once};
 use lambda_inbox_store::inspect::{ParkedFilter, examine, retry_parked};
 use lambda_inbox_store::{LATEST_VERSION, Pruner, Retention};
 use lambda_inbox_testkit::postgres::TestDatabase;
@@ -19,8 +19,9 @@ const VERSION_18: &str = include_str!("../../formats/18.sql");
 const VERSION_23: &str = include_str!("../../formats/23.sql");
 const VERSION_24: &str = include_str!("../../formats/24.sql");
 const VERSION_25: &str = include_str!("../../formats/25.sql");
+const VERSION_26: &str = include_str!("../../formats/26.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 9] = [
     "inbox",
     "inbox_by_time",
     "inbox_failure",
@@ -29,6 +30,7 @@ const TABLES: [&str; 8] = [
     "inbox_parked",
     "outbox_salt",
     "inbox_retention",
+    "inbox_call",
 ];
 
 #[tokio::test]
@@ -58,17 +60,22 @@ async fn a_database_of_version_18_opens_whole() {
 
 #[tokio::test]
 async fn a_database_of_version_23_opens_whole() {
-    opens_whole(VERSION_23, &TABLES).await;
+    opens_whole(VERSION_23, &TABLES[..8]).await;
 }
 
 #[tokio::test]
 async fn a_database_of_version_24_opens_whole() {
-    opens_whole(VERSION_24, &TABLES).await;
+    opens_whole(VERSION_24, &TABLES[..8]).await;
 }
 
 #[tokio::test]
 async fn a_database_of_version_25_opens_whole() {
-    opens_whole(VERSION_25, &TABLES).await;
+    opens_whole(VERSION_25, &TABLES[..8]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_26_opens_whole() {
+    opens_whole(VERSION_26, &TABLES).await;
 }
 
 #[tokio::test]
@@ -94,6 +101,11 @@ async fn each_record_that_version_24_has_kept_runs_once_and_in_order() {
 #[tokio::test]
 async fn each_record_that_version_25_has_kept_runs_once_and_in_order() {
     each_record_runs_once_and_in_order(VERSION_25).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_26_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_26).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -131,6 +143,11 @@ async fn what_version_25_has_published_is_sent_in_order_and_keeps_its_ids() {
     published_messages_keep_their_order_and_ids(VERSION_25).await;
 }
 
+#[tokio::test]
+async fn what_version_26_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_26).await;
+}
+
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
     async fn invoice(record: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         publish(tx, Outgoing::text(INVOICES, &record.body).group("shop")).await?;
@@ -166,6 +183,37 @@ async fn published_messages_keep_their_order_and_ids(dump: &str) {
     for (place, id) in old.iter().enumerate() {
         assert_eq!(locked["groups"][0][place]["id"], *id);
     }
+}
+
+#[tokio::test]
+async fn the_results_of_version_26_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    async fn replay(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+        let id = order.body["id"].as_str().unwrap();
+        let result = once("charge", id, async { Ok("repeated".into()) }).await?;
+        if order.body["result"] != result {
+            return Err(format!("the result is {result:?}").into());
+        }
+        Ok(())
+    }
+    let world = World::on(restore(VERSION_26).await).await;
+    let service = world.inbox().build().unwrap().handler(replay);
+    // There is one event for each language, and the outcome of its last call is unknown.
+    let events: Vec<Value> =
+        serde_json::from_str(include_str!("../../formats/calls.json")).unwrap();
+    for outcome in [Duplicate, Processed] {
+        for event in &events {
+            world
+                .deliver(&service, MINUTE, event.clone())
+                .await
+                .unwrap();
+            assert_eq!(world.outcomes(), [outcome, outcome, outcome, Poison]);
+        }
+        // Without their keys, the messages reach the handler.
+        run(&mut world.admin().await, "TRUNCATE lambda_inbox.inbox").await;
+    }
+    let unknown =
+        "SELECT count(*) FROM lambda_inbox.unknown_calls() WHERE started_at < '2025-01-01'";
+    assert_eq!(world.count(unknown).await, 3);
 }
 
 /// Of each event, the release has processed the first record and stored the other two.
