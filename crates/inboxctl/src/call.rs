@@ -130,8 +130,11 @@ impl Common {
 /// Describes a deployed function's error, and names the fix if the function lacks the command.
 fn describe_failure(name: &str, function: &FunctionKind, message: &str) -> String {
     if let FunctionKind::Operate(command) = function {
-        let refusal = format!("unknown variant `{command}`");
-        if message.contains(&refusal) {
+        let refusals = [
+            &format!("unknown variant `{command}`"),
+            "unknown field `replace`",
+        ];
+        if let Some(refusal) = refusals.iter().find(|refusal| message.contains(*refusal)) {
             return format!(
                 "the function {name} is older than inboxctl, and lacks this command ({refusal}): \
                  rebuild it with lambda-inbox {} and deploy it; see \"The operate function\" in \

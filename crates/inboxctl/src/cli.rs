@@ -1,5 +1,5 @@
 //! Declares the commands and their options, and dispatches to them. Options that are passed on to a
-//! Lambda function are declared with their command's struct in `lambda-inbox-functions`.
+//! Lambda function unchanged are declared with their command's struct in `lambda-inbox-functions`.
 
 use crate::call::{Common, Error, has_database};
 use crate::commands::init::Init;
@@ -14,7 +14,6 @@ use crate::verify::Verify;
 use crate::{dynamodb, redis};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use lambda_inbox_functions::calls::CallsCommand;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, RedriveInput, Reopen};
@@ -190,7 +189,7 @@ pub(crate) enum Command {
     #[command(after_help = calls::HELP)]
     Calls {
         #[command(flatten)]
-        command: CallsCommand,
+        command: calls::CallsArguments,
         /// Skip the confirmation prompt
         #[arg(long, global = true, display_order = 99)]
         yes: bool,

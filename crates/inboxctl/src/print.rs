@@ -75,6 +75,11 @@ pub(crate) fn format_time(timestamp: &str) -> String {
     format!("{}Z", seconds.trim_end_matches('Z').replace('T', " "))
 }
 
+/// Quotes a `--consumer` filter for use after a noun, so that the user notices a mistyped name.
+pub(crate) fn of_consumer(consumer: Option<&str>) -> String {
+    consumer.map_or_else(String::new, |name| format!(" of the consumer {name:?}"))
+}
+
 /// Formats a count with its noun, such as `1 message` or `2 messages`.
 pub(crate) fn pluralize(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

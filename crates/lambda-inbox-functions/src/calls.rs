@@ -1,10 +1,10 @@
 //! Implements the `calls` command, which lists and resolves the calls of `once` whose outcome is
-//! unknown. The same types define its JSON format and its command-line arguments.
+//! unknown.
 
 use crate::connect::connect;
 use crate::error::FunctionError;
 use crate::settings::FunctionSettings;
-use lambda_inbox_store::inspect::{resolve_call, unknown_calls};
+use lambda_inbox_store::inspect::{NewResult, replace_result, resolve_call, unknown_calls};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -50,9 +50,14 @@ pub enum CallResolution {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
         /// What `once` returns to the handler, such as the charge's ID. The default is an empty
-        /// string.
+        /// string. If the call is already done but its result is empty, this supplies the result.
         #[cfg_attr(feature = "clap", arg(long, value_name = "VALUE"))]
         result: Option<String>,
+        /// Overwrite the result if the call already has one.
+        // Omitted if false, because an older operate function refuses unknown fields.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        #[cfg_attr(feature = "clap", arg(long, requires = "result"))]
+        replace: bool,
     },
     /// Record that the service has not acted, so that the next delivery makes the call
     #[non_exhaustive]
@@ -60,6 +65,22 @@ pub enum CallResolution {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
     },
+}
+
+// These constructors exist for `inboxctl`, and are not stable.
+#[doc(hidden)]
+impl CallResolution {
+    pub fn done(attempt: String, result: Option<String>, replace: bool) -> Self {
+        Self::Done {
+            attempt,
+            result,
+            replace,
+        }
+    }
+
+    pub fn not_done(attempt: String) -> Self {
+        Self::NotDone { attempt }
+    }
 }
 
 /// The response to the `calls` command. It shows the selected calls as they were before any change.
@@ -87,7 +108,9 @@ async fn list_or_resolve(
     let schema = &FunctionSettings::from_env()?.schema;
     let pg = &mut connect(until).await?;
     let (attempt, result) = match &command.resolve {
-        Some(CallResolution::Done { attempt, result }) => (
+        Some(CallResolution::Done {
+            attempt, result, ..
+        }) => (
             Some(attempt.as_str()),
             Some(result.as_deref().unwrap_or("")),
         ),
@@ -97,8 +120,34 @@ async fn list_or_resolve(
     let consumer = command.consumer.as_deref();
     let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
     let found = unknown_calls(pg, schema, consumer, attempt, limit, TIMEOUT).await;
-    let (calls, has_more) = found.map_err(FunctionError::Calls)?;
-    if let Some(attempt) = attempt {
+    let (mut calls, has_more) = found.map_err(FunctionError::Calls)?;
+    if calls.is_empty()
+        && let Some(CallResolution::Done {
+            attempt,
+            result: Some(result),
+            replace,
+        }) = &command.resolve
+        && !result.is_empty()
+    {
+        let new = NewResult {
+            attempt,
+            consumer,
+            result,
+            may_overwrite: *replace,
+        };
+        let replaced = replace_result(pg, schema, new, command.dry_run, TIMEOUT).await;
+        calls = replaced.map_err(FunctionError::Calls)?;
+        let call = calls.first().ok_or(FunctionError::NoSuchAttempt)?;
+        if !command.dry_run {
+            tracing::warn!(
+                consumer = call.consumer,
+                name = call.name,
+                id = call.id,
+                attempt = call.attempt,
+                "a call's result was replaced by the calls command"
+            );
+        }
+    } else if let Some(attempt) = attempt {
         let call = calls.first().ok_or(FunctionError::NoSuchAttempt)?;
         let resolved = resolve_call(pg, schema, attempt, result, command.dry_run, TIMEOUT).await;
         resolved.map_err(FunctionError::Calls)?;

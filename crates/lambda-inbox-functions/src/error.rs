@@ -171,7 +171,8 @@ pub enum FunctionError {
     /// The attempt to resolve belongs to another consumer, or has been resolved or replaced.
     #[error(
         "nothing was changed: no selected call has this attempt; it may have been resolved or \
-         replaced, so run `inboxctl calls` again"
+         replaced, so run `inboxctl calls` again; to change a stored result, use \
+         `done --replace --result`"
     )]
     NoSuchAttempt,
 }
@@ -243,11 +244,18 @@ fn inspect_advice(error: &sqlx::Error) -> &'static str {
 /// Introduces the error of a `calls` query. The SQL functions' own refusals already name their fix.
 fn calls_advice(error: &sqlx::Error) -> &'static str {
     match sqlstate(error).as_deref() {
+        Some("42883") if error.to_string().contains("replace_result") => {
+            "nothing was changed: no selected call with an unknown outcome has this attempt; to \
+             supply a result or --replace one, first migrate to schema version 27"
+        }
         Some("42883" | "3F000") => {
             "calls need schema version 26, so run the migrate function, or `inboxctl migrate`"
         }
         Some("22P02") => "pass the UUID in the ATTEMPT column of `inboxctl calls`",
-        Some("22023") => "the result is longer than 512 bytes, so nothing was changed",
+        Some("22023") => {
+            "nothing was changed: the result exceeds 256 KiB, or 512 bytes before schema version 27"
+        }
+        Some("55000") => "nothing was changed, and the call may have been resolved earlier",
         Some("55006" | "P0002" | "42501") => "nothing was changed",
         _ => "the query failed; `inboxctl calls` shows which calls are still unresolved",
     }

@@ -16,7 +16,7 @@ pub(crate) async fn run(common: &Common, command: FailuresRequest) -> Result<Exi
     let answer = common.call(&command).await?;
     match common.json {
         true => print::json(&answer)?,
-        false => print_text(&answer),
+        false => print_text(&command, &answer),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -25,14 +25,18 @@ pub(crate) async fn run(common: &Common, command: FailuresRequest) -> Result<Exi
 pub(crate) const EMPTY_LOG_HINT: &str =
     "The failure log is empty. Consumers write it if LAMBDA_INBOX_FAILURE_LOG=on.";
 
-fn print_text(answer: &Failures) {
+fn print_text(command: &FailuresRequest, answer: &Failures) {
     for message in &answer.messages {
         println!("{}", format_message(message));
     }
     if !answer.is_failure_log_used {
         println!("{EMPTY_LOG_HINT}");
     } else if answer.messages.is_empty() {
-        println!("No message failed.");
+        let consumer = print::of_consumer(command.consumer.as_deref());
+        match &command.since {
+            Some(period) => println!("No message{consumer} failed in the last {period}."),
+            None => println!("No message{consumer} failed."),
+        }
     }
     if answer.has_more {
         println!("There are more: raise --limit.");

@@ -26,7 +26,7 @@ use lambda_inbox_functions::examine::{Examine, Facts};
 use model::deployment::Deployment;
 use output::pull_request;
 use report::Report;
-use servers::{database, parked, redis};
+use servers::{calls, database, parked, redis};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -186,6 +186,7 @@ impl Doctor {
         if let Some(facts) = &facts {
             report.add(database::check(facts, common.function.is_none()));
             report.add(parked::check(common).await);
+            report.add(calls::check(common, &facts.database).await);
         } else if let Some(error) = database_error {
             report.not_checked.push(format!("the database: {error}"));
             report.failed_requests.push(error);

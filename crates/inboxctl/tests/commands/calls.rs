@@ -1,7 +1,9 @@
-//! `inboxctl calls`, and what `status` says about calls.
+//! `inboxctl calls`, and what other commands say about calls.
 
+use crate::redrive::sqs;
 use crate::support::{World, with_aws};
 use serde_json::{Value, json};
+use std::process::Command;
 use wiremock::matchers::{any, body_string_contains};
 use wiremock::{Mock, MockServer, ResponseTemplate};
 
@@ -62,7 +64,10 @@ async fn the_list_puts_running_calls_last_and_says_if_it_is_cut_off() {
         "{running}"
     );
     let none = world.line("calls --consumer stock").good();
-    assert_eq!(none, "No call has an unknown outcome.\n");
+    assert_eq!(
+        none,
+        "No call of the consumer \"stock\" has an unknown outcome.\n"
+    );
 }
 
 #[tokio::test]
@@ -70,9 +75,12 @@ async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
     for (arguments, decision) in [
         (
             &["done", ENDED, "--result", "ch_'ü"][..],
-            json!({"state": "done", "result": "ch_'ü"}),
+            json!({"state": "done", "result": "ch_'ü", "attempt": ENDED}),
         ),
-        (&["done", ENDED], json!({"state": "done", "result": ""})),
+        (
+            &["done", ENDED],
+            json!({"state": "done", "result": "", "attempt": ENDED}),
+        ),
         (&["not-done", ENDED], json!({"state": "call"})),
     ] {
         let mut world = world().await;
@@ -109,7 +117,6 @@ async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
 #[tokio::test]
 async fn what_cannot_be_resolved_is_refused_before_the_prompt() {
     let world = world().await;
-    let long = "ch_".repeat(171);
     for (line, reason) in [
         (format!("not-done {RUNNING}"), "may still be running"),
         (format!("done {RUNNING}"), "may still be running"),
@@ -122,7 +129,6 @@ async fn what_cannot_be_resolved_is_refused_before_the_prompt() {
             format!("--consumer billing done {ENDED}"),
             "no selected call",
         ),
-        (format!("done {ENDED} --result {long}"), "512 bytes"),
     ] {
         let said = world.line(&format!("calls {line}")).failed(3);
         assert!(said.contains(reason) && !said.contains("ch_"), "{said}");
@@ -218,4 +224,175 @@ async fn an_older_function_must_be_upgraded_for_calls_but_not_for_status() {
         status.log
     );
     assert_eq!(status.json()["unknown_calls"], Value::Null);
+}
+
+#[tokio::test]
+async fn each_failed_attempt_is_reported_and_the_others_are_resolved() {
+    for (verb, state) in [("done", "done"), ("not-done", "call")] {
+        let world = world().await;
+        let line = format!("calls {verb} {RUNNING} {ENDED} typo {ENDED} --json");
+        assert!(world.line(&line).failed(3).contains("--yes"));
+        for (flag, state) in [("--dry-run", "unknown"), ("--yes", state)] {
+            let ended = world.line(&format!("{line} {flag}"));
+            assert_eq!(ended.output.matches("attempt").count(), 1);
+            let said = ended.failed(3);
+            for text in [&format!("error: {RUNNING}: "), "error: typo: ", "2 of 3"] {
+                assert!(said.contains(text), "{said}");
+            }
+            assert_eq!(world.redeliver_order().await["state"], state);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_mistaken_result_is_refused() {
+    let world = world().await;
+    for (arguments, reason) in [
+        ("--result VALUE", "placeholder"),
+        ("--replace --result VALUE", "placeholder"),
+        ("--replace", "--result"),
+        ("--replace --result=", "not empty"),
+        (&format!("{RUNNING} --result ch_1"), "one call"),
+    ] {
+        let line = format!("calls done {ENDED} {arguments} --yes");
+        let said = world.line(&line).failed(2);
+        assert!(said.contains(reason) && !said.contains("ch_"), "{said}");
+    }
+    assert_eq!(world.redeliver_order().await["state"], "unknown");
+}
+
+#[tokio::test]
+async fn a_missing_result_is_supplied_and_only_replace_overwrites_one() {
+    let mut world = world().await;
+    let url = world.operator().await;
+    let long = "ch_".repeat(20_000);
+    for (arguments, code, text, stored) in [
+        ("", 0, "was resolved", ""),
+        ("--result ch_1 --dry-run", 0, "would be", ""),
+        ("--result ch_1 --consumer billing", 3, "no selected", ""),
+        ("--result ch_1", 0, "was replaced", "ch_1"),
+        ("", 3, "--replace", "ch_1"),
+        ("--result ch_2", 3, "--replace", "ch_1"),
+        ("--replace --result ch_2 --dry-run", 0, "OVERWRITES", "ch_1"),
+        (&format!("--replace --result {long}"), 0, "order-7", &long),
+    ] {
+        let line = format!("calls done {ENDED} --yes {arguments}");
+        let words: Vec<_> = line.split_whitespace().collect();
+        let ended = world.run_with(&words, &[("DATABASE_URL", &url)]);
+        let said = ended.output.clone() + &ended.failed(code);
+        assert!(said.contains(text) && !said.contains("ch_"), "{said}");
+        assert_eq!(world.redeliver_order().await["result"], stored);
+    }
+}
+
+#[tokio::test]
+async fn version_26_resolves_calls_but_needs_a_migration_for_long_or_replaced_results() {
+    let mut world = world().await;
+    let functions = include_str!("../../../lambda-inbox-store/migrations/0026_calls.sql");
+    world.sql(functions).await;
+    world.sql("DROP FUNCTION lambda_inbox.replace_result").await;
+    let done = |result: &str| world.line(&format!("calls done {ENDED} --yes --result {result}"));
+    let said = done(&"ch_".repeat(171)).failed(3);
+    assert!(
+        said.contains("512 bytes") && !said.contains("ch_"),
+        "{said}"
+    );
+    done("ch_1").good();
+    let said = done("ch_2 --replace").failed(3);
+    assert!(said.contains("migrate to schema version 27"), "{said}");
+}
+
+#[tokio::test]
+async fn an_older_function_gets_a_new_field_only_with_replace() {
+    let world = world().await;
+    let lambda = MockServer::start().await;
+    let refusal = ResponseTemplate::new(200).insert_header("x-amz-function-error", "Unhandled");
+    Mock::given(body_string_contains("replace"))
+        .respond_with(refusal.set_body_json(json!({"errorMessage": "unknown field `replace`"})))
+        .mount(&lambda)
+        .await;
+    let answer = json!({"calls": world.line("calls --consumer payments --json").json()});
+    let answer = ResponseTemplate::new(200).set_body_json(answer);
+    Mock::given(any()).respond_with(answer).mount(&lambda).await;
+
+    let line = format!("calls done {ENDED} --result ch_1 --yes --function shop");
+    with_aws(&lambda, None, &line).good();
+    let said = with_aws(&lambda, None, &format!("{line} --replace")).failed(3);
+    assert!(said.contains("shop is older than inboxctl"), "{said}");
+}
+
+#[tokio::test]
+async fn explain_and_redrive_mention_the_consumers_calls_that_have_ended() {
+    let world = world().await;
+    for (consumer, notes) in [("payments", 1), ("billing", 0)] {
+        let sqs = sqs("0", "0").await;
+        let redrive = format!("redrive --from {0}/1/dead --to {0}/1/orders", sqs.uri());
+        for (line, code) in [
+            ("explain order-7".to_owned(), 0),
+            (format!("{redrive} --dry-run"), 0),
+            (format!("{redrive} --yes"), 0),
+            // The note precedes the prompt, which fails without a terminal.
+            (redrive, 3),
+        ] {
+            let line = format!("{line} --consumer {consumer}");
+            let said = with_aws(&sqs, Some(&world), &line).failed(code);
+            assert_eq!(said.matches("inboxctl calls").count(), notes, "{line}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_doctor_reports_unknown_calls_as_a_note() {
+    let world = world().await;
+    let severity = || {
+        let report = world.line("doctor --json").json_whatever_the_code();
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        let finding = findings.find(|finding| finding["code"] == "calls-unknown");
+        finding.map(|finding| finding["severity"].clone())
+    };
+    assert_eq!(severity(), Some(json!("note")));
+    world.line(&format!("calls done {ENDED} --yes")).good();
+    assert_eq!(severity(), None);
+}
+
+#[tokio::test]
+async fn the_runbook_resolves_the_200_calls_of_an_outage_and_no_others() {
+    let mut world = world().await;
+    let outage = "INSERT INTO lambda_inbox.inbox_call SELECT 'payments', 'charge', n, gen_random_uuid(), \
+                  '2026-01-31T02:30Z', 0 FROM generate_series(1, 200) AS n";
+    world.sql(outage).await;
+    let page = include_str!("../../../../docs/runbooks/redrive.md");
+    let (_, section) = page.split_once("### Many calls after an outage").unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let run_block = |number: usize, via: &str| {
+        let block = section.split("```bash").nth(number).unwrap();
+        let (script, _) = block.split_once("```").unwrap();
+        let script = format!("inboxctl() {{ \"$PROGRAM\" \"$@\"; }}\n{script}");
+        let output = Command::new("bash")
+            .args(["-ec", &script])
+            .env("PROGRAM", env!("CARGO_BIN_EXE_inboxctl"))
+            .env("DATABASE_URL", world.database.url())
+            .envs([("ConsumerName", "payments"), ("via", via)])
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    // This replaces the first block, so that the tests don't need jq.
+    let list = world.line("calls --limit 10000").good();
+    let rows = list.lines().filter(|row| row.contains("2026-01-31"));
+    let attempts: Vec<_> = rows.filter_map(|row| row.split(' ').next()).collect();
+    std::fs::write(folder.path().join("attempts.txt"), attempts.join("\n")).unwrap();
+    run_block(2, "--yes");
+    let left = world.line("calls --json").json();
+    assert_eq!(left["calls"].as_array().unwrap().len(), 2);
+
+    let result = r#"{"text": "a\nb"}"#;
+    std::fs::write(
+        folder.path().join("results.txt"),
+        format!("{ENDED} {result}"),
+    )
+    .unwrap();
+    run_block(3, "");
+    assert_eq!(world.redeliver_order().await["result"], result);
 }

@@ -120,7 +120,11 @@ async fn failures_are_listed_with_their_reason_and_their_tries() {
         "{list}"
     );
     let others = world.run(&["failures", "--consumer", "stock"]).good();
-    assert_eq!(others, "No message failed.\n");
+    assert_eq!(others, "No message of the consumer \"stock\" failed.\n");
+    let recent = world.run(&["failures", "--since", "1m"]).good();
+    assert_eq!(recent, "No message failed in the last 1m.\n");
+    let parked = world.line("parked list --consumer stock").good();
+    assert_eq!(parked, "No record of the consumer \"stock\" is parked.\n");
     let wrong = world.run(&["failures", "--since", "soon"]).failed(3);
     assert!(wrong.contains("14d or 36h"), "{wrong}");
 }

@@ -1,5 +1,5 @@
 //! Lists and resolves the calls of `once` that have no result. The rules are in the SQL functions
-//! `unknown_calls` and `resolve_call`, which the prune's role may use.
+//! `unknown_calls`, `resolve_call` and `replace_result`, which the prune's role may use.
 
 use super::status::COUNT_MAX;
 use super::{format_utc_sql, query_rows};
@@ -84,4 +84,59 @@ pub async fn resolve_call(
         return execute(connection, "ROLLBACK").await;
     }
     commit_or_roll_back(connection, resolved.map(drop)).await
+}
+
+/// A result for a call that is already done.
+#[derive(Clone, Copy, Debug)]
+pub struct NewResult<'a> {
+    /// The UUID of the call's attempt.
+    pub attempt: &'a str,
+    /// If set, only this consumer's call is changed.
+    pub consumer: Option<&'a str>,
+    /// The result, which must not be empty.
+    pub result: &'a str,
+    /// Whether to also replace a stored result that is not empty.
+    pub may_overwrite: bool,
+}
+
+/// Replaces a result, and returns the calls that were changed. This scans the whole table. A dry
+/// run is rolled back.
+pub async fn replace_result(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    new: NewResult<'_>,
+    is_dry_run: bool,
+    timeout: Duration,
+) -> sqlx::Result<Vec<UnknownCall>> {
+    let timeouts = Timeouts {
+        lock: timeout,
+        statement: timeout,
+    };
+    begin(connection, timeouts).await?;
+    let sql = format!(
+        "SELECT attempt::text, consumer, name, id, {} FROM {}.replace_result($1::uuid, $2, $3, $4)",
+        format_utc_sql("started_at"),
+        schema.quoted()
+    );
+    let rows = sqlx::query_as(AssertSqlSafe(sql))
+        .persistent(false)
+        .bind(new.attempt)
+        .bind(new.result)
+        .bind(new.may_overwrite)
+        .bind(new.consumer)
+        .fetch_all(&mut *connection)
+        .await;
+    let to_call = |(attempt, consumer, name, id, started_at)| UnknownCall {
+        attempt,
+        consumer,
+        name,
+        id,
+        started_at,
+        running_until: None,
+    };
+    let calls = rows.map(|rows| rows.into_iter().map(to_call).collect());
+    if is_dry_run && calls.is_ok() {
+        return execute(connection, "ROLLBACK").await.and(calls);
+    }
+    commit_or_roll_back(connection, calls).await
 }

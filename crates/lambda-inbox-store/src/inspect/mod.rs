@@ -5,8 +5,8 @@
 //! transactions, generally with a statement timeout. To stay fast on large tables, they use an
 //! index or read a bounded number of rows.
 //!
-//! Only [`forget()`], [`change_parked`], [`retry_parked`], [`drop_parked`] and [`resolve_call`]
-//! change data.
+//! Only [`forget()`], [`change_parked`], [`retry_parked`], [`drop_parked`], [`resolve_call`] and
+//! [`replace_result`] change data.
 
 mod activity;
 pub(crate) mod by_id;
@@ -28,7 +28,7 @@ mod sequences;
 mod status;
 
 pub use by_id::ProcessedKey;
-pub use calls::{UnknownCall, resolve_call, unknown_calls};
+pub use calls::{NewResult, UnknownCall, replace_result, resolve_call, unknown_calls};
 pub use consumer::{readers_of, safe_age};
 pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,

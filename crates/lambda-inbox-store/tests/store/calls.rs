@@ -79,6 +79,7 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
             (end("b", SECOND, "NULL"), may_record),
             ("unknown_calls()".to_owned(), may_operate),
             (format!("resolve_call('{FIRST}', false)"), may_operate),
+            (format!("replace_result('{FIRST}', 'ch_1')"), may_operate),
         ] {
             let is_denied = call(connection, &function).await == "42501";
             assert_eq!(is_denied, !is_allowed, "{privilege}: {function}");
@@ -110,7 +111,7 @@ async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
         ("NULL", "22023"),
         ("true, NULL", "22023"),
         ("false, 'ch_1'", "22023"),
-        ("true, repeat('x', 513)", "22023"),
+        ("true, repeat('x', 256 * 1024 + 1)", "22023"),
         ("true, 'ch_1'", ""),
         ("false", "P0002"),
     ] {
@@ -126,6 +127,48 @@ async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
         call(connection, &begin("new", FIRST, 120_000)).await,
         "22023"
     );
+}
+
+#[tokio::test]
+async fn an_operators_result_can_have_256_kib() {
+    let mut world = World::new().await;
+    call(&mut world.connection, &begin("a", FIRST, 0)).await;
+    for (function, letter) in [
+        (format!("resolve_call('{FIRST}', true, RESULT)"), 'ä'),
+        (format!("replace_result('{FIRST}', RESULT, true)"), 'ü'),
+    ] {
+        let longest = letter.to_string().repeat(128 * 1024);
+        let too_long = function.replace("RESULT", &format!("'{longest}x'"));
+        assert_eq!(call(&mut world.connection, &too_long).await, "22023");
+        let allowed = function.replace("RESULT", &format!("'{longest}'"));
+        call(&mut world.connection, &allowed).await;
+        let stored = world.texts("SELECT result FROM lambda_inbox.inbox_call");
+        assert!(stored.await == [longest], "{function}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_selected_result_is_replaced_and_overwriting_is_explicit() {
+    const RESULTS: &str =
+        "SELECT coalesce(result, 'unknown') FROM lambda_inbox.inbox_call ORDER BY id";
+    let mut world = World::new().await;
+    call(&mut world.connection, &end("a", FIRST, "''")).await;
+    call(&mut world.connection, &begin("b", SECOND, 0)).await;
+    for (attempt, arguments, answer, stored) in [
+        (FIRST, "''", "22023", ""),
+        (FIRST, "NULL", "22023", ""),
+        (SECOND, "'ch_1', true", "", ""),
+        (FIRST, "'ch_1', true, 'other'", "", ""),
+        (FIRST, "'ch_1'", "(shop", "ch_1"),
+        (FIRST, "'ch_2'", "55000", "ch_1"),
+        (FIRST, "'ch_2', NULL", "55000", "ch_1"),
+        (FIRST, "'ch_2', true, 'shop'", "(shop", "ch_2"),
+    ] {
+        let replace = format!("replace_result('{attempt}', {arguments})");
+        let returned = call(&mut world.connection, &replace).await;
+        assert_eq!(returned.split(',').next(), Some(answer), "{replace}");
+        assert_eq!(world.texts(RESULTS).await, [stored, "unknown"], "{replace}");
+    }
 }
 
 #[tokio::test]

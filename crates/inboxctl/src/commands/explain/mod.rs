@@ -3,6 +3,7 @@
 mod timeline;
 
 use crate::call::{Common, Error, has_database, region};
+use crate::commands::calls;
 use crate::commands::parked::{self, WithParked};
 use crate::dynamodb::DynamoDbKeys;
 use crate::print;
@@ -80,7 +81,7 @@ pub(crate) async fn run(
     let answer = answer?;
     let parked = match dynamodb {
         Some(_) => None,
-        None => parked::try_look_up(common, Some(id), consumer).await,
+        None => parked::try_look_up(common, Some(id), consumer.clone()).await,
     };
     let mut parked = parked.map(|parked| parked.records);
     // Before it runs the handler for a record, the inbox may write an `inbox_parked` row with the
@@ -103,6 +104,9 @@ pub(crate) async fn run(
             "{}",
             timeline::format_story(&answer, &parked.unwrap_or_default(), dynamodb.is_some())
         ),
+    }
+    if dynamodb.is_none() {
+        calls::print_note(common, consumer.as_deref()).await;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -30,9 +30,7 @@ pub(super) fn next_steps(answer: &ParkedAnswer) -> String {
     if !text.is_empty() {
         text = format!("\n{text}{BAD_RELEASE_HINT}");
     }
-    if !answer.counts.is_empty() {
-        text.push('\n');
-    }
+    text.push('\n');
     let has_status = |status: &str| answer.counts.iter().any(|count| count.status == status);
     if has_status("parked") {
         text += "Parked records need manual action: run `inboxctl parked retry --consumer NAME \

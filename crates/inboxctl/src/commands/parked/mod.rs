@@ -78,6 +78,12 @@ pub(crate) async fn run(
 
 /// Formats the output of `list` or `show`. Fails if `show` found no record.
 fn format_records(command: &ParkedCommand, answer: &ParkedAnswer) -> Result<String, Error> {
+    if let ParkedCommand::List(list) = command
+        && answer.counts.is_empty()
+    {
+        let consumer = print::of_consumer(list.consumer.as_deref());
+        return Ok(format!("No record{consumer} is parked.\n"));
+    }
     let ParkedCommand::Show(show) = command else {
         return Ok(text::format_list(answer) + &advice::next_steps(answer));
     };

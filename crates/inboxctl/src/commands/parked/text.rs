@@ -11,9 +11,6 @@ use serde_json::Value;
 const REASON_CHARS_MAX: usize = 100;
 
 pub(super) fn format_list(answer: &ParkedAnswer) -> String {
-    if answer.counts.is_empty() {
-        return "No record is parked.\n".to_owned();
-    }
     let header = [
         "ID",
         "CONSUMER",

@@ -7,6 +7,7 @@ use crate::call::{
     COMMAND_TIMEOUT, Common, EXIT_FAILURE, Error, NO_DATABASE, has_database, has_redis_or_dynamodb,
     has_retention, prepare_database_login,
 };
+use crate::commands::calls;
 use crate::dynamodb;
 use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print;
@@ -131,7 +132,17 @@ pub(crate) async fn run(
         true => print_json(report, details)?,
         false => print_text(&report, &details, can_read_keys),
     }
+    if (yes || input.command.dry_run) && code != EXIT_INTERRUPTED {
+        note_unknown_calls(common, &input).await;
+    }
     Ok(code.into())
+}
+
+/// Mentions the consumer's unknown calls, before the prompt if there is one, or else after the report.
+async fn note_unknown_calls(common: &Common, input: &RedriveInput) {
+    if !reads_redis_or_dynamodb(common) {
+        calls::print_note(common, Some(&input.command.consumer)).await;
+    }
 }
 
 fn warn_about_result(input: &RedriveInput, report: &Redriven, details: &RedriveDetails) {
@@ -215,6 +226,9 @@ async fn confirm(
         if warn_about_unmatched_skips(input, &preview) {
             question += " anyway";
         }
+    }
+    if !yes {
+        note_unknown_calls(common, input).await;
     }
     ask(&format!("{question}?"), yes)
 }

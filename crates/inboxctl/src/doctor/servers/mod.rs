@@ -1,5 +1,6 @@
 //! Checks the state of a running Postgres or Redis server, which no template can show.
 
+pub(super) mod calls;
 pub(super) mod database;
 mod load;
 mod other_servers;

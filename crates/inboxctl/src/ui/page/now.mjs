@@ -199,7 +199,7 @@ function series(name, { bars, activity, metrics: all }) {
   const hasCounts = !(activity instanceof Error);
   const booked = higher(added([own('booked'), own('booked_by_time')]), metrics?.booked, bars);
   const noCounts = metrics ? 'CloudWatch has no counts for this period. A Rust function needs the emf feature to write them.' : 'CloudWatch has not responded.';
-  const noFunction = setup.with_function.includes(name) ? noCounts : `CloudWatch counts them for Rust functions: start the page with --consumer-function ${name}=FUNCTION.`;
+  const noFunction = setup.with_function.includes(name) ? noCounts : `CloudWatch counts them: start the page with --consumer-function ${name}=FUNCTION.`;
   /** @type {(Series | Missing)[]} */
   const rows = [];
   if (hasCounts || isCounted) rows.push({ name: 'Processed', tone: 'good', bars: booked });

@@ -38,12 +38,12 @@ export const nameOf = (arn) => arn.slice(arn.lastIndexOf(':') + 1);
 
 /** What the outcomes of the failure log mean. @type {Record<string, string>} */
 export const OUTCOMES = {
-  poison: 'It cannot succeed as it is: the message or the handler must change.',
+  poison: 'It cannot succeed as it is: the message or the handler must change, unless the error names a call to resolve with inboxctl calls.',
   mismatch: 'Another message with the same key and different content was processed, so this one is refused.',
   unknown: 'The connection was lost during the commit. The message may still have been processed; if so, it is not processed again.',
 };
 
-export const WHO_LOGS = 'Only Rust consumers write the failure log, if they have LAMBDA_INBOX_FAILURE_LOG=on, and not while the database is down.';
+export const WHO_LOGS = 'Consumers write the failure log if they have LAMBDA_INBOX_FAILURE_LOG=on, but not while the database is down.';
 
 export const NO_LOG = `No failure reasons are available, because the failure log is empty. ${WHO_LOGS} The consumer's own log has all reasons.`;
 

@@ -1,15 +1,17 @@
 //! `inboxctl calls`: lists and resolves the calls of `once` whose outcome is unknown.
 
+mod resolve;
+
 use crate::call::{Common, Error};
-use crate::print::{self, escape_for_terminal, format_time, table};
-use crate::prompt::ask;
+use crate::print::{self, escape_for_terminal, format_count, format_time, of_consumer, table};
+use clap::Args;
 use lambda_inbox_connect::chain;
-use lambda_inbox_functions::calls::{CallResolution, CallsAnswer, CallsCommand};
+use lambda_inbox_functions::calls::{CallsAnswer, CallsCommand};
 use lambda_inbox_functions::inspect::Count;
 use std::process::ExitCode;
 
 /// The schema version that added the table of calls.
-const FIRST_SCHEMA_VERSION: i64 = 26;
+pub(crate) const FIRST_SCHEMA_VERSION: i64 = 26;
 
 pub(crate) const HELP: &str = "A handler's `once` never repeats a call that has no result, for \
     example after a timeout or a crash. Unless the handler has a `check`, the message fails until \
@@ -18,6 +20,10 @@ pub(crate) const HELP: &str = "A handler's `once` never repeats a call that has 
 
 An attempt cannot be resolved while it may still be running, which by default is for two minutes.
 
+`done` and `not-done` accept several attempts. If some fail, the others are still resolved, and \
+    the exit code is 3. `done --result` also supplies the missing result of a call that is already \
+    done, and with --replace, it overwrites a wrong result.
+
 Examples:
   inboxctl calls
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result ch_3PqK8w
@@ -25,74 +31,47 @@ Examples:
 
 const RESOLVE_HINT: &str = "Look up the ID of each unknown call in its service, and then run:
   inboxctl calls done ATTEMPT --result VALUE   if the service has acted
-  inboxctl calls not-done ATTEMPT              if it certainly has not
+  inboxctl calls not-done ATTEMPT...           if it certainly has not
 ";
 
-const REDRIVE_HINT: &str = "If the message is in the DLQ, redrive it with `inboxctl redrive`. If \
-    it is a parked record, run `inboxctl parked retry`.";
+#[derive(Args, Debug)]
+pub(crate) struct CallsArguments {
+    #[command(subcommand)]
+    resolution: Option<resolve::Resolution>,
+    /// How many calls to list, up to 10000
+    #[arg(long, value_name = "N", default_value = "100")]
+    limit: u32,
+    /// Limit the command to this consumer
+    #[arg(long, global = true, value_name = "NAME")]
+    consumer: Option<String>,
+    /// Show what would happen, and change nothing
+    #[arg(long, global = true)]
+    dry_run: bool,
+}
 
 pub(crate) async fn run(
     common: &Common,
-    command: CallsCommand,
+    arguments: CallsArguments,
     yes: bool,
 ) -> Result<ExitCode, Error> {
-    // For a resolution, a dry run first finds the call, so that the prompt can describe it.
-    let mut preview = command.clone();
-    preview.dry_run = true;
-    let mut answer = common.call(&preview).await?;
-    let text = match &command.resolve {
-        None => format_list(&answer),
-        Some(resolution) => {
-            let subject = describe_call(&answer)?;
-            let (outcome, effect) = describe_resolution(resolution);
-            if command.dry_run {
-                format!("{subject} would be marked as {outcome}. {effect}\n")
-            } else {
-                let question = format!("{subject} will be marked as {outcome}. {effect} Continue?");
-                if !ask(&question, yes)? {
-                    return Ok(ExitCode::SUCCESS);
-                }
-                answer = common.call(&command).await?;
-                format!("{subject} is marked as {outcome}.\n{REDRIVE_HINT}\n")
-            }
-        }
-    };
+    let mut command = CallsCommand::default();
+    command.limit = Some(arguments.limit);
+    command.consumer = arguments.consumer;
+    command.dry_run = arguments.dry_run;
+    if let Some(resolution) = &arguments.resolution {
+        return resolve::run(common, command, resolution, yes).await;
+    }
+    let answer = common.call(&command).await?;
     match common.json {
         true => print::json(&answer)?,
-        false => print!("{text}"),
+        false => print!("{}", format_list(&answer, command.consumer.as_deref())),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn describe_call(answer: &CallsAnswer) -> Result<String, Error> {
-    let call = answer.calls.first().ok_or("the response has no call")?;
-    // With `--json`, the response has not been escaped, but the prompt still goes to a terminal.
-    Ok(escape_for_terminal(&format!(
-        "The call \"{}\" for \"{}\" (consumer {})",
-        call.name, call.id, call.consumer
-    )))
-}
-
-/// Returns the outcome's name, and its effect. The result is omitted, because scripts log their
-/// output.
-fn describe_resolution(resolution: &CallResolution) -> (&'static str, &'static str) {
-    let CallResolution::Done { result, .. } = resolution else {
-        let effect =
-            "The next delivery makes the call, so if the service has already acted, it acts TWICE.";
-        return ("not done", effect);
-    };
-    let effect = match result.as_deref() {
-        None | Some("") => {
-            "It is not repeated, and without --result, the handler gets an empty string."
-        }
-        Some(_) => "It is not repeated, and the handler gets your result.",
-    };
-    ("done", effect)
-}
-
-fn format_list(answer: &CallsAnswer) -> String {
+fn format_list(answer: &CallsAnswer, consumer: Option<&str>) -> String {
     if answer.calls.is_empty() {
-        return "No call has an unknown outcome.\n".to_owned();
+        return format!("No call{} has an unknown outcome.\n", of_consumer(consumer));
     }
     let header = ["ATTEMPT", "CONSUMER", "NAME", "ID", "STARTED", "STATUS"];
     let mut rows = vec![header.map(str::to_owned)];
@@ -133,17 +112,38 @@ pub(super) async fn try_count(common: &Common, schema_version: i64) -> Option<Co
     if schema_version < FIRST_SCHEMA_VERSION {
         return None;
     }
-    let mut command = CallsCommand::default();
-    command.limit = Some(1_000);
     let note = |error: Error| {
         let reason = escape_for_terminal(&chain(&*error));
         eprintln!("note: calls with an unknown outcome could not be counted: {reason}");
     };
-    let answer = common.call(&command).await.map_err(note).ok()?;
+    count(common, None).await.map_err(note).ok()
+}
+
+/// Prints a note if any call has an unknown outcome. Errors are ignored, because `explain` and
+/// `redrive` also work with roles, schemas and deployed functions that cannot list calls.
+pub(super) async fn print_note(common: &Common, consumer: Option<&str>) {
+    if let Ok(count) = count(common, consumer).await
+        && count != Count::Exactly(0)
+    {
+        eprintln!(
+            "note: calls{} with an unknown outcome: {}. Unless a call has a check, its message \
+             fails until you resolve it; see `inboxctl calls`",
+            of_consumer(consumer),
+            format_count(count)
+        );
+    }
+}
+
+/// Counts the calls that have no result and are no longer running.
+pub(crate) async fn count(common: &Common, consumer: Option<&str>) -> Result<Count, Error> {
+    let mut command = CallsCommand::default();
+    command.limit = Some(1_000);
+    command.consumer = consumer.map(str::to_owned);
+    let answer = common.call(&command).await?;
     let count = answer
         .calls
         .partition_point(|call| call.running_until.is_none());
-    Some(match answer.has_more && count == answer.calls.len() {
+    Ok(match answer.has_more && count == answer.calls.len() {
         true => Count::AtLeast(count as i64),
         false => Count::Exactly(count as i64),
     })

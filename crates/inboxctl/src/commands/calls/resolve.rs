@@ -1,0 +1,207 @@
+//! `inboxctl calls done` and `not-done`. Each attempt gets its own request, because the operate
+//! function resolves one call at a time.
+
+use crate::call::{Common, EXIT_FAILURE, Error};
+use crate::print::{self, escape_for_terminal};
+use crate::progress::Progress;
+use crate::prompt::ask;
+use clap::Subcommand;
+use clap::error::ErrorKind;
+use lambda_inbox_connect::chain;
+use lambda_inbox_functions::calls::{CallResolution, CallsCommand, UnknownCall};
+use serde_json::json;
+use std::collections::HashSet;
+use std::process::ExitCode;
+
+/// The prompt truncates a result to this many characters.
+const RESULT_CHARS_MAX: usize = 200;
+
+const REDRIVE_HINT: &str = "If the message is in the DLQ, redrive it with `inboxctl redrive`. If \
+    it is a parked record, run `inboxctl parked retry`.";
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Resolution {
+    /// Record that the service has acted, so that the call is not repeated
+    Done {
+        /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
+        #[arg(required = true, value_name = "ATTEMPT")]
+        attempts: Vec<String>,
+        /// What `once` returns to the handler, such as the charge's ID, or JSON text if the call returns JSON. The default is an empty string
+        #[arg(long, value_name = "VALUE")]
+        result: Option<String>,
+        /// Overwrite the result if the call already has one
+        #[arg(long, requires = "result")]
+        replace: bool,
+    },
+    /// Record that the service has not acted, so that the next delivery makes the call
+    NotDone {
+        /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
+        #[arg(required = true, value_name = "ATTEMPT")]
+        attempts: Vec<String>,
+    },
+}
+
+impl Resolution {
+    /// Returns the attempts without duplicates.
+    fn attempts(&self) -> Vec<&String> {
+        let (Self::Done { attempts, .. } | Self::NotDone { attempts }) = self;
+        let mut seen = HashSet::new();
+        attempts
+            .iter()
+            .filter(|attempt| seen.insert(*attempt))
+            .collect()
+    }
+
+    /// Returns the result, unless it is empty.
+    fn result(&self) -> Option<&str> {
+        match self {
+            Self::Done { result, .. } => result.as_deref().filter(|result| !result.is_empty()),
+            Self::NotDone { .. } => None,
+        }
+    }
+
+    fn argument_error(&self) -> Option<&'static str> {
+        match self.result() {
+            Some("VALUE") => {
+                Some("VALUE is a placeholder: pass what the call returns, such as the charge's ID")
+            }
+            Some(_) if self.attempts().len() > 1 => {
+                Some("--result belongs to one call: run the command once for each attempt")
+            }
+            None if matches!(self, Self::Done { replace: true, .. }) => {
+                Some("--replace requires a --result that is not empty")
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the outcome's name, and its effect. The result is omitted, because scripts log their
+    /// output.
+    fn describe(&self) -> (&'static str, &'static str) {
+        match self {
+            Self::NotDone { .. } => (
+                "not done",
+                "The next delivery makes the call, so if the service has already acted, it acts TWICE.",
+            ),
+            Self::Done { replace: true, .. } => (
+                "done",
+                "The call is not repeated, and your result OVERWRITES any stored result.",
+            ),
+            Self::Done { .. } if self.result().is_some() => (
+                "done",
+                "The call is not repeated, and the handler gets your result.",
+            ),
+            Self::Done { .. } => (
+                "done",
+                "The call is not repeated. Without --result, the handler gets an empty string, or \
+                 fails if it expects JSON.",
+            ),
+        }
+    }
+
+    /// Sends `command` for each attempt, prints each failure, and returns the other attempts' calls.
+    async fn send(
+        &self,
+        common: &Common,
+        mut command: CallsCommand,
+        attempts: &[&String],
+    ) -> Vec<UnknownCall> {
+        let progress = Progress::new("reading the calls");
+        let mut calls = Vec::new();
+        let mut failures = Vec::new();
+        for (index, &attempt) in attempts.iter().enumerate() {
+            progress.set_message(format!("attempt {} of {}", index + 1, attempts.len()));
+            command.resolve = Some(match self {
+                Self::Done {
+                    result, replace, ..
+                } => CallResolution::done(attempt.clone(), result.clone(), *replace),
+                Self::NotDone { .. } => CallResolution::not_done(attempt.clone()),
+            });
+            match common.call(&command).await {
+                Ok(answer) => calls.extend(answer.calls.into_iter().next()),
+                Err(error) => failures.push(format!("{attempt}: {}", chain(&*error))),
+            }
+        }
+        drop(progress);
+        for failure in failures {
+            eprintln!("error: {}", escape_for_terminal(&failure));
+        }
+        calls
+    }
+}
+
+pub(super) async fn run(
+    common: &Common,
+    command: CallsCommand,
+    resolution: &Resolution,
+    yes: bool,
+) -> Result<ExitCode, Error> {
+    if let Some(error) = resolution.argument_error() {
+        clap::Error::raw(ErrorKind::ValueValidation, format!("{error}\n")).exit();
+    }
+    let attempts = resolution.attempts();
+    if attempts.len() > 1 {
+        // If the database is unreachable, fail once instead of waiting for every attempt.
+        common.call(&command).await?;
+    }
+    // A dry run first finds the calls, so that the prompt can describe them.
+    let mut preview = command.clone();
+    preview.dry_run = true;
+    let mut calls = resolution.send(common, preview, &attempts).await;
+    let (outcome, effect) = resolution.describe();
+    if !command.dry_run && !calls.is_empty() {
+        let list = format_calls(&calls, "will be", outcome);
+        let result = resolution.result().map(format_result).unwrap_or_default();
+        if !ask(&format!("{list}{result}{effect} Continue?"), yes)? {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let confirmed: Vec<_> = calls.iter().map(|call| &call.attempt).collect();
+        calls = resolution.send(common, command.clone(), &confirmed).await;
+    }
+    if calls.is_empty() {
+        return Ok(EXIT_FAILURE.into());
+    }
+    if common.json {
+        print::json(&json!({ "calls": calls, "has_more": false }))?;
+    } else if command.dry_run {
+        println!("{}{effect}", format_calls(&calls, "would be", outcome));
+    } else {
+        println!("{}{REDRIVE_HINT}", format_calls(&calls, "is", outcome));
+    }
+    match attempts.len() - calls.len() {
+        0 => Ok(ExitCode::SUCCESS),
+        failed => Err(format!("{failed} of {} attempts failed; see above", attempts.len()).into()),
+    }
+}
+
+fn format_calls(calls: &[UnknownCall], verb: &str, outcome: &str) -> String {
+    // With `--json`, the response has not been escaped, but the prompt still goes to a terminal.
+    let format_call = |call: &UnknownCall| {
+        let subject = escape_for_terminal(&format!(
+            "The call \"{}\" for \"{}\" (consumer {})",
+            call.name, call.id, call.consumer
+        ));
+        format!("{subject} {verb} marked as {outcome}.\n")
+    };
+    calls.iter().map(format_call).collect()
+}
+
+fn format_result(result: &str) -> String {
+    let mut shown: String = result.chars().take(RESULT_CHARS_MAX).collect();
+    if shown.len() < result.len() {
+        shown += &format!("... ({} bytes)", result.len());
+    }
+    format!("Result: {}\n", escape_for_terminal(&shown))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_prompt_shortens_and_escapes_a_result() {
+        assert_eq!(format_result("ch_1\n\u{1b}"), "Result: ch_1\\n\\u{1b}\n");
+        let expected = format!("Result: {}... (402 bytes)\n", "ü".repeat(200));
+        assert_eq!(format_result(&"ü".repeat(201)), expected);
+    }
+}
