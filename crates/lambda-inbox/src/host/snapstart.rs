@@ -26,7 +26,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_snapshot_holds_no_connection_and_the_next_invocation_opens_one() {
-        let database = TestDatabase::create().await.unwrap();
+        // This is the first test of `cargo test` that needs a server, so Cargo stops here without one.
+        let advice = "the tests need PostgreSQL: run `make test`, which downloads it";
+        let database = TestDatabase::create().await.expect(advice);
         let options = database.options();
         let proxy = Proxy::start(options.get_host(), options.get_port())
             .await
