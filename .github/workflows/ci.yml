@@ -54,7 +54,7 @@ jobs:
             ~/.cargo/registry/index
             ~/.cache/pip
             ~/.npm
-          key: ci-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', '**/package-lock.json', '**/requirements.txt', 'scripts/tool') }}
+          key: ci-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', '**/package-lock.json', '**/requirements.txt', '**/constraints.txt', 'scripts/tool') }}
       - name: Make room for the builds
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       # .ci/run installs these only as root. The tests start their own servers.

@@ -56,11 +56,13 @@ class Rust(Suite):
         return ["--lib"] if self.name == "unit" else ["--test", self.name]
 
     def command(self) -> list[str]:
-        # `make test-pgbouncer` runs the skipped tests.
+        # The skipped tests need PgBouncer 1.21, which `make test-pgbouncer` provides.
         return ["cargo", "test", *CARGO_OPTIONS, "--no-fail-fast", *self.target(), "--", "--skip", "a_tracking_pooler", *self.filters]
 
     def parse(self, output: str) -> tuple[int, list[tuple[str, str]]]:
         failures = re.findall(r"^---- (\S+) stdout ----\n(.*?)(?=^---- |^failures:)", output, re.MULTILINE | re.DOTALL)
+        # Without the backtrace, the panic's message comes last, where the excerpt keeps it.
+        failures = [(name, re.sub(r"stack backtrace:\n( .*\n)*", "", text)) for name, text in failures]
         return sum(map(int, re.findall(r"^test result: \w+\. (\d+) passed", output, re.MULTILINE))), failures
 
 
@@ -93,8 +95,9 @@ def summary(results: list[Result], left_out: str) -> str:
     """Returns the totals, and what was skipped for lack of a program. `left_out` is the content of the file TESTS_LEFT_OUT."""
     lines = sorted(set(left_out.splitlines()))
     # A Rust test that lacks a program returns early, so Cargo counts it as passed.
-    skipped = Counter(line.partition(" needs ")[2] for line in lines if " needs " in line)
+    in_rust = {line: found[1] for line in lines if (found := re.fullmatch(r"[\w:]+ needs (.*)", line))}
+    skipped = Counter(in_rust.values())
     passed = sum(result.passed for result in results) - sum(skipped.values())
     failed = sum(len(result.failures) for result in results)
-    notes = [f"Rust tests that need {need}: {count}" for need, count in skipped.items()] + [line for line in lines if " needs " not in line]
+    notes = [f"Rust tests that need {need}: {count}" for need, count in skipped.items()] + [line for line in lines if line not in in_rust]
     return "\nSkipped: ".join([f"{passed} passed, {failed} failed", *notes])

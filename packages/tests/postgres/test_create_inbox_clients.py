@@ -4,7 +4,7 @@ import time
 
 import psycopg
 from support import SERVER
-from support.clients import IN_BOTH_LANGUAGES
+from support.clients import EVERY_CLIENT
 from support.create_inbox import SideBySide, for_each, message
 
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
@@ -31,7 +31,7 @@ def has_tasks(function):
 
 
 class EachClient(SideBySide):
-    clients = IN_BOTH_LANGUAGES
+    clients = EVERY_CLIENT
 
     def fails_alone(self, function, does):
         """The message fails first in a batch, between others, and last. Returns what the log says of the one between others."""

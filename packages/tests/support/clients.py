@@ -31,4 +31,4 @@ PYTHON = [
     "own",
 ]
 
-IN_BOTH_LANGUAGES = [*(("node", client) for client in NODE), *(("python", client) for client in PYTHON)]
+EVERY_CLIENT = [*(("node", client) for client in NODE), *(("python", client) for client in PYTHON)]

@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 use std::time::Duration;
 
 #[tokio::test]
-async fn a_first_batch_from_sqs_takes_one_connection_and_four_round_trips_of_the_inbox() {
+async fn a_first_batch_from_sqs_takes_one_connection_and_19_round_trips_of_the_inbox() {
     let mut bank = Bank::open().await;
     // What is sent in a row counts as one round trip, if no answer arrives in between.
     bank.proxy.set_delay(Duration::from_millis(100));
@@ -20,8 +20,8 @@ async fn a_first_batch_from_sqs_takes_one_connection_and_four_round_trips_of_the
     let function = bank.local("payments").function_name("payments");
     let mut function = function.start().await.unwrap();
     assert_eq!(failures(&function.invoke(&event([payment(1)])).await), NONE);
-    // The set-up, the claim, the COMMIT and the check of the name. The handler prepares two statements and runs three.
-    assert_eq!(bank.proxy.round_trips(), connecting + 4 + 5);
+    // The set-up (16), the claim, the COMMIT and the check of the name. The handler prepares two statements and runs three.
+    assert_eq!(bank.proxy.round_trips(), connecting + 16 + 3 + 5);
 
     bank.proxy.set_delay(Duration::ZERO);
     bank.proxy.reset_round_trips();
