@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 26.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 27.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. docs/reference/schema.md explains each
 -- table and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -214,7 +214,7 @@ BEGIN
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
     IF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result);
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'attempt', stored.attempt);
     ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -519,7 +519,11 @@ BEGIN
         RETURN json_build_object('result', NULL);
     END IF;
     BEGIN
-        stored := CASE WHEN octet_length($5) <= 512 THEN convert_from($5, 'UTF8') ELSE '' END;
+        stored := CASE
+            WHEN octet_length($5) <= 512 THEN convert_from($5, 'UTF8')
+            WHEN get_byte($5, 0) = 255 AND octet_length($5) <= 1 + 256 * 1024 THEN convert_from(substr($5, 2), 'UTF8')
+            ELSE ''
+        END;
     EXCEPTION WHEN data_exception THEN
         stored := '';
     END;
@@ -1770,6 +1774,36 @@ AS $function$
     WHERE id = ANY ($2);
 $function$;
 
+CREATE OR REPLACE FUNCTION lambda_inbox.replace_result(only_attempt uuid, new_result text, may_overwrite boolean DEFAULT false, only_consumer text DEFAULT NULL::text)
+ RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone)
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET lock_timeout TO '2s'
+AS $function$
+DECLARE
+    stored record;
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'replacing a result requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF (octet_length(convert_to(new_result, 'UTF8')) BETWEEN 1 AND 256 * 1024) IS NOT TRUE THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the new result must not be empty, and can have at most 256 KiB';
+    END IF;
+    -- The runbook for renaming a consumer copies its calls, so several rows can have the same attempt.
+    FOR stored IN SELECT * FROM "lambda_inbox".inbox_call AS c
+        WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
+    LOOP
+        IF stored.result <> '' AND may_overwrite IS NOT TRUE THEN
+            RAISE object_not_in_prerequisite_state USING MESSAGE = format(
+                'the attempt %s already has a result: to overwrite it, pass --replace to inboxctl', only_attempt);
+        END IF;
+        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, used_at = clock_timestamp()
+        WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
+        RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at;
+    END LOOP;
+    PERFORM "lambda_inbox".flush();
+END $function$;
+
 CREATE OR REPLACE FUNCTION lambda_inbox.resolve_call(attempt uuid, is_done boolean, result text DEFAULT ''::text)
  RETURNS void
  LANGUAGE plpgsql
@@ -1787,8 +1821,8 @@ BEGIN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
-    ELSIF octet_length(convert_to($3, 'UTF8')) > 512 THEN
-        RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 512 bytes';
+    ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 256 KiB';
     END IF;
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE attempt = $1 AND result IS NULL FOR UPDATE;
     seconds_left := stored.check_after_seconds - date_part('epoch', clock_timestamp() - stored.started_at);

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -22,7 +23,10 @@ use uuid::Uuid;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// `end_call` stores an empty result in place of one that is longer than this.
-const RESULT_BYTES_MAX: usize = 512;
+const RESULT_BYTES_MAX: usize = 256 * 1024;
+
+/// A longer result must follow the byte 0xFF, which tells `end_call` that it has not been cut off.
+const UNMARKED_BYTES_MAX: usize = 512;
 
 /// One attempt to make a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +68,8 @@ pub enum CallState {
     Done {
         /// The stored result.
         result: String,
+        /// The ID of the call's attempt. It is missing before schema version 27.
+        attempt: Option<String>,
     },
     /// The call must not be made now.
     Retry {
@@ -120,9 +126,13 @@ impl Store {
     ) -> Result<Option<String>, CallRecordError> {
         let mut arguments = call.arguments().text(Some(&call.attempt));
         if let Some(result) = result {
-            // One extra byte is enough to show that a result is too long.
-            let length = result.len().min(RESULT_BYTES_MAX + 1);
-            arguments = arguments.bytes(&result.as_bytes()[..length]);
+            arguments = match result.len() {
+                length if length <= UNMARKED_BYTES_MAX => arguments.bytes(result.as_bytes()),
+                length if length <= RESULT_BYTES_MAX => {
+                    arguments.bytes(&[&[0xFF], result.as_bytes()].concat())
+                }
+                _ => arguments.bytes(&[]),
+            };
         }
         let ended: Ended = self
             .query_on_spare("end_call(?1, ?2, ?3, ?4, ?5)", &arguments, until)
@@ -132,7 +142,7 @@ impl Store {
 
     /// Calls an SQL function in its own transaction, and parses its JSON result. Both functions are
     /// idempotent, so a failed query is repeated once on a new connection.
-    async fn query_on_spare<T: DeserializeOwned>(
+    async fn query_on_spare<T: DeserializeOwned + Send + 'static>(
         &self,
         function: &str,
         arguments: &Arguments,
@@ -143,22 +153,28 @@ impl Store {
             "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SELECT {schema}.{function}; COMMIT"
         ));
         let sql = sql.render(arguments);
-        let query = async {
-            let mut spare = self.shared.spare.lock().await;
+        let store = self.clone();
+        let query = async move {
+            let mut spare = store.shared.spare.lock().await;
             let half_of_the_time = until.saturating_duration_since(Instant::now()) / 2;
             let first_timeout = half_of_the_time.min(RESPONSE_TIMEOUT);
-            match self.query_once(&mut spare, &sql, first_timeout).await {
+            match store.query_once(&mut spare, &sql, first_timeout).await {
                 Err(first) if first.is_in_doubt() => {
-                    let second = self.query_once(&mut spare, &sql, RESPONSE_TIMEOUT).await;
+                    let second = store.query_once(&mut spare, &sql, RESPONSE_TIMEOUT).await;
                     // Whatever the second error says, the first query may have committed.
                     second.map_err(|error| if error.is_in_doubt() { error } else { first })
                 }
                 result => result,
             }
         };
-        timeout_at(until, query)
-            .await
-            .map_err(|_| CallRecordError::NoResponse)?
+        // A handler may stop polling this future, as a buffered stream does, so a task holds the
+        // connection instead. Dropping the set cancels that task.
+        let mut task = JoinSet::new();
+        task.spawn(timeout_at(until, query));
+        match task.join_next().await {
+            Some(Ok(Ok(result))) => result,
+            _ => Err(CallRecordError::NoResponse),
+        }
     }
 
     /// Runs `sql` on the spare connection, which is closed if the query fails or is cancelled.
@@ -211,6 +227,13 @@ impl CallRecordError {
     /// Returns whether the query may have committed, or may succeed if it is repeated.
     pub fn is_in_doubt(&self) -> bool {
         matches!(self, Self::Query(_) | Self::NoResponse)
+    }
+
+    /// Returns whether the call's name, ID or delay is invalid, so that no retry can succeed.
+    pub fn is_invalid_argument(&self) -> bool {
+        // A NUL in a literal is a syntax error.
+        let is_invalid = |code: &str| code.starts_with("22") || code == "42601";
+        matches!(self, Self::Refused(error) if sqlstate(error).as_deref().is_some_and(is_invalid))
     }
 
     /// Returns whether another query about the same call holds its lock, usually because that

@@ -159,9 +159,12 @@ export interface Inbox<Tx, Body = unknown> {
    * `concurrency`. Await it in a handler of `inbox.handler`, and let its error end that handler. Disable your client's own retries, and
    * give it a timeout, because on Lambda the process exits if a call is still running when the function must respond.
    *
-   * @param name What the call does, such as `charge`.
-   * @param id What the call is for, such as an order's ID. Do not use `message.id`, which changes when a message is resent or redriven.
-   * @param call A function such as `() => cards.charge(order)`. It returns a reference of up to 512 bytes, such as a charge ID, or nothing.
+   * If `once` postpones the call, for lack of time or of a connection or because an earlier attempt may still be running, the message is
+   * retried even if you catch the error.
+   *
+   * @param name What the call does, such as `charge`. It is stored, so never change it, or the form of the ID.
+   * @param id Identifies the effect, like a payment attempt. Do not use `message.id`, which changes when a message is resent or redriven.
+   * @param call A function such as `() => cards.charge(order)`. It returns a string of up to 256 KiB, such as a charge ID, or nothing.
    *   If it throws `NotDone`, the next delivery calls again. After any other error the outcome is unknown, so later deliveries use
    *   `check` or wait for an operator.
    */
@@ -203,10 +206,79 @@ export interface Inbox<Tx, Body = unknown> {
   outside<T>(work: () => T | PromiseLike<T>): Promise<T>;
 }
 
+/** The type of a value after `JSON.stringify` and `JSON.parse`. For example, a `Date` becomes a string. */
+export type AfterJson<T> = unknown extends T
+  ? T
+  : T extends { toJSON(): infer Json }
+    ? Json
+    : T extends string | number | boolean | null | undefined
+      ? T
+      : T extends (...args: never[]) => unknown
+        ? undefined
+        : T extends readonly (infer Item)[]
+          ? AfterJson<Item>[]
+          : { [Key in keyof T]: AfterJson<T[Key]> };
+
+type Returning<T> = () => T | PromiseLike<T>;
+type Storable<Json> = string | number | bigint | void | (false extends Json ? never : unknown);
+type OnceResult<T, Json> = false extends Json ? string : T extends void ? null : AfterJson<T>;
+
+export interface TypedOnceOptions<Call extends () => unknown, Json> extends Omit<OnceOptions, 'check'> {
+  /** Like {@link OnceOptions.check}, with the call's type. Nothing, null, false, `[]` or `{}` is an error, so throw `NotDone` instead. */
+  check?: Returning<Exclude<Awaited<ReturnType<Call>>, void>> | undefined;
+  /** Stores the result as JSON. Drain the queue and its DLQ before you change this for an existing call. */
+  json?: Json;
+}
+
+/** What `createInbox` returns. It is a subtype, so that a fake or wrapper of {@link Inbox} need not support typed results. */
+export interface TypedInbox<Tx, Body = unknown> extends Inbox<Tx, Body> {
+  /** See {@link Inbox.once}. */
+  once<Call extends () => any, Json extends boolean = false>(
+    name: string,
+    id: string | number | bigint,
+    call: () => string | void | PromiseLike<string | void>,
+    options?: OnceOptions,
+  ): Promise<string>;
+  /**
+   * Like {@link Inbox.once}, but the call may also return an integer, which becomes its digits.
+   *
+   * With `json`, the result is any JSON value of up to 256 KiB, and every run gets a copy that is decoded from the stored text.
+   *
+   * If the value cannot be stored, such as a `Response` or a `Map`, the run that made the call gets the original, with a warning. A later
+   * run then fails permanently until an operator supplies the result.
+   *
+   * @example
+   * export const handler = inbox.handler(async ({ body: { account, amount } }, tx) => {
+   *   const convert = async () => ({ euros: amount, rate: 1 }); // your request to a paid API
+   *   const quote = await inbox.once('opening-balance', account, convert, { json: true });
+   *   await tx.query('UPDATE account SET balance = $1 WHERE id = $2', [quote.euros, account]);
+   * });
+   */
+  once<Call extends () => any, Json extends boolean = false>(
+    name: string,
+    id: string | number | bigint,
+    call: Call & Returning<Storable<Json>>,
+    options?: TypedOnceOptions<Call, Json> | (OnceOptions & { json?: never }),
+  ): Promise<OnceResult<Awaited<ReturnType<Call>>, Json>>;
+  // `Parameters` and mocking libraries read the last overload, so the first is repeated here. TypeScript infers a fake's parameters only
+  // if all overloads have the same type parameters.
+  once<Call extends () => any, Json extends boolean = false>(
+    name: string,
+    id: string | number | bigint,
+    call: () => string | void | PromiseLike<string | void>,
+    options?: OnceOptions,
+  ): Promise<string>;
+}
+
 /** An inbox that was created with `join: true`. */
 export interface JoinedInbox<Tx, Body = unknown> extends Inbox<Tx, Body> {
   /** Like {@link Inbox.publish}. Inside a handler, `tx` can also be your client or one of its transactions. */
   publish(tx: Tx | object, destination: string, body: unknown, options?: PublishOptions): Promise<string>;
+}
+
+/** What `createInbox` returns with `join: true`. */
+export interface TypedJoinedInbox<Tx, Body = unknown> extends TypedInbox<Tx, Body> {
+  publish: JoinedInbox<Tx, Body>['publish'];
 }
 
 /**
@@ -238,6 +310,6 @@ export function createInbox<Db extends Client, Body = unknown, Json extends bool
   consumer: string,
   db: Db,
   options?: InboxOptions<Body> & { json?: Json; join?: Join },
-): [Join] extends [true] ? JoinedInbox<TransactionOf<Db>, BodyOf<Body, Json>> : Inbox<TransactionOf<Db>, BodyOf<Body, Json>>;
+): [Join] extends [true] ? TypedJoinedInbox<TransactionOf<Db>, BodyOf<Body, Json>> : TypedInbox<TransactionOf<Db>, BodyOf<Body, Json>>;
 
 type BodyOf<Body, Json> = unknown extends Body ? (Json extends false ? string : Body) : Body;

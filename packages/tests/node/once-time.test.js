@@ -160,3 +160,14 @@ test('outside of Lambda, a call that outlives its invocation still has its resul
   later.open('late');
   assert.deepEqual([await result, await stored()], ['late', { a: 'late' }]);
 });
+
+test("a loop that catches each recipient's error is retried until it has reached all of them", async () => {
+  const inbox = inboxOn(shop.pool);
+  const handler = inbox.handler(async () => {
+    for (const id of 'abc') await inbox.once('notice', id, () => slowCharge(10_000)(id)).catch(ignore);
+  });
+  const event = orders('a');
+  for (const expected of ['failed, retried', 'failed, retried', 'processed'])
+    assert.deepEqual(outcomes(await invoke(handler, event)), [expected]);
+  assert.deepEqual(cards.charged, [...'abc']);
+});

@@ -141,7 +141,7 @@ test('a result that cannot be stored becomes empty with a warning, and no result
     none: undefined,
     null: null,
     full: 'ü'.repeat(256),
-    long: 'secret'.repeat(100),
+    long: 'secret'.repeat(50_000),
     nul: 'secret\0',
     object: { secret: 1 },
     surrogate: 'secret\ud800',

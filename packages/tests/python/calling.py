@@ -89,7 +89,7 @@ class Calling(WithDatabase):
     def function(self, client, work, **options):
         """`work` is an `async def` that takes a message's context. With a synchronous client, it never really waits."""
         client = self.client(client) if isinstance(client, str) else client
-        inbox = create_inbox("payments", client.db, strict=True, **options)
+        inbox = create_inbox("payments", client.db, **{"strict": True, **options})
 
         async def handler(message, tx):
             def once(call=lambda: self.charge(message.body), id=message.body, **options):
@@ -122,6 +122,19 @@ class Calling(WithDatabase):
             warnings=[it["fields"]["message"] for it in lines if it["level"] == "WARN" and "outcome" not in it["fields"]],
             log=log.getvalue(),
         )
+
+    def run_call(self, name, id, call, strict=True, **options):
+        """Delivers a new message whose handler makes this call. Returns what `send` does, with the `values` that the handler got."""
+        values = []
+
+        async def work(context):
+            values.append(await context.once(call, check_after_seconds=0, **options))
+
+        client = self.client(name)
+        seen = self.send(self.function(client, work, strict=strict), id)
+        client.close()
+        seen.values = values
+        return seen
 
     def assert_ends(self, seen, outcome, reason=""):
         self.assertEqual(set(seen.outcomes), {outcome}, seen.reason)

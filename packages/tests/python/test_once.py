@@ -117,7 +117,7 @@ class Outcomes(Calling):
         self.assert_ends(self.send(self.calling("connect", raising(Permanent("no such card")))), "poison", "no such card")
 
     def test_a_result_that_cannot_be_stored_becomes_empty_and_is_never_logged(self):
-        cases = [(None, "", 0), ("é%'\\" + "x" * 507, "é%'\\" + "x" * 507, 0), ("secret" * 86, "", 1), ("secret\0", "", 1)]
+        cases = [(None, "", 0), ("é%'\\" + "x" * 507, "é%'\\" + "x" * 507, 0), ("secret" * 50_000, "", 1), ("secret\0", "", 1)]
         cases += [("secret\ud800", "", 1), ({"secret": 1}, "", 1)]
         results = []
 
@@ -129,7 +129,7 @@ class Outcomes(Calling):
             seen = self.send(function, id)
             self.assertEqual((results.pop(), self.stored()[str(id)], len(seen.warnings)), (stored, stored, warnings))
             self.assertNotIn("secret", seen.log)
-            self.assertTrue(all("not text of at most 512 bytes" in it and "twice" not in it for it in seen.warnings), seen.warnings)
+            self.assertTrue(all("not text of at most 256 KiB" in it and "twice" not in it for it in seen.warnings), seen.warnings)
 
     def test_an_earlier_result_stays_and_gets_a_warning(self):
         def charge():

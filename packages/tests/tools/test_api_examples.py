@@ -73,6 +73,7 @@ class Node(Examples):
             "payments": (examples.pop("createInbox"), [PAYMENTS]),
             "handler": (setup + self.INBOX + examples.pop("handler"), [BALANCE]),
             "publish": (setup + self.INBOX + examples.pop("publish"), [PAYMENTS, PUBLISHED]),
+            "once": (setup + self.INBOX + examples.pop("once"), [("SELECT balance FROM account", 30)]),
             "join": (setup + examples.pop("join"), [PAYMENTS]),
             "own_transaction": (setup + examples.pop("exactlyOnce"), [PAYMENTS]),
         }

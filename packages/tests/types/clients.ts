@@ -31,6 +31,16 @@ const consume = inbox.handler(async (message, tx) => {
   await inbox.once('email', chargeId, async () => {}, { check: () => '', checkAfterSeconds: 60 });
   // @ts-expect-error A check must return a string or throw.
   await inbox.once('email', chargeId, async () => {}, { check: async () => {} });
+  const report = await inbox.once('report', 1, async () => ({ scores: [1], at: new Date() }), { json: true });
+  report satisfies { scores: number[]; at: string };
+  // @ts-expect-error A date becomes a string.
+  report.at.getTime();
+  (await inbox.once('email', 1, async () => {}, { json: true })) satisfies null;
+  (await inbox.once('invoice', 1, async () => 4, { check: () => 4 })) satisfies string;
+  // @ts-expect-error An object needs the json option.
+  await inbox.once('report', 1, () => report);
+  // @ts-expect-error A check returns the call's type.
+  await inbox.once('report', 1, () => report, { json: true, check: () => '{}' });
   // @ts-expect-error The call must not have started yet.
   await inbox.once('email', chargeId, Promise.resolve(''));
   // @ts-expect-error The schema has no such field.

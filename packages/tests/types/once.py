@@ -23,15 +23,23 @@ async def find_async() -> str:
     raise NotDone
 
 
+async def scores() -> list[int]:
+    return [1]
+
+
 async def calls() -> None:
     assert_type(inbox.once("mail", 7, send), str)
     assert_type(inbox.once("charge", uuid.uuid4(), find, check=find, check_after_seconds=0.5), str)
     assert_type(await async_inbox.once("mail", "7", send_async, check=find_async), str)
     assert_type(await async_inbox.once("mail", "7", lambda: asyncio.to_thread(send), check=lambda: ""), str)
+    assert_type(inbox.once("invoice", 7, uuid.uuid4, check=lambda: 4), str)
+    assert_type(inbox.once("scores", 7, lambda: [1], check=lambda: [2], json=True), list[int])
+    assert_type(await async_inbox.once("scores", 7, scores, check=scores, json=True), list[int])
+    assert_type(await async_inbox.once("scores", 7, lambda: scores(), json=True), list[int])
     await untyped.once("mail", 7, send_async)
 
-    inbox.once("mail", None, send)  # type: ignore[arg-type]
-    inbox.once("mail", 7, find())  # type: ignore[arg-type]
+    inbox.once("mail", None, send)  # type: ignore[call-overload]
+    inbox.once("mail", 7, find())  # type: ignore[call-overload]
     inbox.once("mail", 7, send_async)  # type: ignore[arg-type]
     inbox.once("mail", 7, send, check=send)  # type: ignore[arg-type]
     await inbox.once("mail", 7, send)  # type: ignore[misc]

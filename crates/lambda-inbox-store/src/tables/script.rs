@@ -125,6 +125,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         include_str!("../../migrations/0025_look_up_plans.sql"),
     ),
     (26, "calls", include_str!("../../migrations/0026_calls.sql")),
+    (
+        27,
+        "long results",
+        include_str!("../../migrations/0027_long_results.sql"),
+    ),
 ];
 
 /// The schema version that this build migrates to.
@@ -142,7 +147,7 @@ pub(crate) fn missing_migrations(version: i64) -> impl Iterator<Item = String> {
 /// again whenever the schema has changed since the last run. They run in order, so the latest
 /// definition of each function wins. Add every new migration that replaces a function to this list.
 const REPEATABLE_MIGRATIONS: &[i64] = &[
-    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
+    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27,
 ];
 
 /// Returns the SQL that [`migrate`](crate::migrate()) runs, as a script for `psql`. The script is

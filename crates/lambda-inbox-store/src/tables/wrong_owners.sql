@@ -70,6 +70,7 @@ WITH inbox AS (
         'readable(bytea)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
+        'replace_result(uuid, text, boolean, text)',
         'resolve_call(uuid, boolean, text)',
         'seconds_of(text, interval)',
         'session_waits()',

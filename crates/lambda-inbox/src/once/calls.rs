@@ -1,13 +1,15 @@
 //! The protocol of [`once`](super::once): record an attempt, make the call, and record its outcome.
 
-use super::error::OnceError;
-use super::{Once, Request};
+use super::Once;
+use super::error::{OnceError, label};
+use super::request::{Request, send};
 use crate::batch::Batch;
 use crate::batch::timekeeper::{Timekeeper, Turn};
-use crate::handler::RetryAdvice;
+use crate::handler::{BulkError, RetryAdvice};
 use crate::settings::Settings;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{CallAttempt, CallRecordError, CallState, Store};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,6 +21,15 @@ tokio::task_local! {
 
 /// An attempt with its result, or with `None` if the service has not acted on it.
 type KnownOutcome = (CallAttempt, Option<String>);
+
+/// The result of a call that is done.
+pub(super) struct Stored {
+    pub(super) text: String,
+    /// Whether `text` is empty because this run's result could not be stored.
+    pub(super) is_discarded: bool,
+    /// The attempt, if an earlier run has stored the result.
+    pub(super) attempt: Option<String>,
+}
 
 /// The calls that a handler makes during one run.
 pub(crate) struct Calls {
@@ -33,6 +44,8 @@ pub(crate) struct Calls {
     /// The outcomes that this process knows, but the table may not. A handler's future can be
     /// dropped at any await, so [`Calls::finish`] records them afterwards.
     unrecorded: Mutex<Vec<KnownOutcome>>,
+    /// The reason for each call that was left for a later delivery, by name and ID.
+    postponed: Mutex<BTreeMap<(String, String), String>>,
 }
 
 impl Calls {
@@ -46,12 +59,26 @@ impl Calls {
             is_bulk,
             running_count: AtomicUsize::new(0),
             unrecorded: Mutex::default(),
+            postponed: Mutex::default(),
         })
     }
 
     /// Runs a handler, whose calls are then tracked here.
     pub(crate) fn enter<F: Future>(self: Arc<Self>, handler: F) -> impl Future<Output = F::Output> {
         CALLS.scope(self, handler)
+    }
+
+    /// Returns the handler's result, unless a call was postponed and that result would not lead to
+    /// a retry. A handler that catches each call's error would otherwise lose the call.
+    pub(crate) fn retry_if_postponed(
+        &self,
+        result: Result<(), BulkError>,
+    ) -> Result<(), BulkError> {
+        let is_retried = matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent());
+        match lock(&self.postponed).pop_first() {
+            Some((_, reason)) if !is_retried => Err(BulkError::Whole(reason.into())),
+            _ => result,
+        }
     }
 
     /// Returns whether a call is in progress, so that stopping the handler would leave its outcome
@@ -63,7 +90,7 @@ impl Calls {
     /// Records the outcomes that the handler could not record, because it was stopped or the
     /// database was unavailable.
     pub(crate) async fn finish(&self, batch: &Batch) {
-        let unrecorded = std::mem::take(&mut *self.unrecorded());
+        let unrecorded = std::mem::take(&mut *lock(&self.unrecorded));
         for (call, result) in unrecorded {
             let until = batch.deadline.post_commit_until();
             let ended = loop {
@@ -96,21 +123,37 @@ impl Calls {
             Ok(calls) => Ok(calls),
             Err(_) => Err(OnceError::new(
                 "once only works in a handler of an inbox on Postgres, so the call was not made: \
-                 await it in the handler itself and not in a spawned task, and on Redis or \
-                 DynamoDB use the message's idempotency key",
+                 await it in the handler itself and not in a spawned task. In a test, deliver the \
+                 message with the test kit's InProcess, and on Redis or DynamoDB, \
+                 use the message's idempotency key",
             )),
         }
     }
 
     /// Returns the call's stored result, or makes the call if that is safe.
-    pub(super) async fn run(&self, mut once: Once<'_>) -> Result<String, OnceError> {
+    pub(super) async fn run(&self, mut once: Once<'_>) -> Result<Stored, OnceError> {
         let call = CallAttempt::new(self.settings.consumer.clone(), once.name, once.id);
+        // The handler may retry a postponed call itself.
+        lock(&self.postponed).remove(&(call.name.clone(), call.id.clone()));
+        // The message will be retried, so if this call is a fallback for a postponed one, both
+        // would be made.
+        let earlier = lock(&self.postponed).values().next().cloned();
+        if let Some(reason) = earlier {
+            return Err(self.postpone(&call, OnceError::new(reason)));
+        }
         let mut checked_attempt = None;
         loop {
             let mut running = Running::new(self);
             let state = self.begin(&call, once.check_after, checked_attempt.as_deref());
             let state = state.await.map_err(|error| {
-                OnceError::new(format!("{} was not made", label(&call))).caused_by(error)
+                let is_invalid = error.is_invalid_argument();
+                let error = OnceError::new(format!("{} was not made", label(&call.name, &call.id)))
+                    .caused_by(error);
+                if is_invalid {
+                    error
+                } else {
+                    self.postpone(&call, error)
+                }
             })?;
             let (attempt, reason) = match state {
                 CallState::Call if self.timekeeper.may_start_call(self.turn) => {
@@ -119,13 +162,27 @@ impl Calls {
                 }
                 CallState::Call => {
                     self.end(&call, None).await;
-                    return Err(OnceError::new(format!(
+                    let reason = format!(
                         "{} was not started, because too little time was left after recording it",
-                        label(&call)
-                    )));
+                        label(&call.name, &call.id)
+                    );
+                    return Err(self.postpone(&call, OnceError::new(reason)));
                 }
-                CallState::Done { result } => return Ok(result),
-                CallState::Retry { reason } => return Err(OnceError::new(reason)),
+                CallState::Done { result, attempt } => {
+                    tracing::info!(
+                        name = call.name,
+                        id = call.id,
+                        "a call was skipped, and its stored result was used"
+                    );
+                    return Ok(Stored {
+                        text: result,
+                        is_discarded: false,
+                        attempt,
+                    });
+                }
+                CallState::Retry { reason } => {
+                    return Err(self.postpone(&call, OnceError::new(reason)));
+                }
                 CallState::Unknown { attempt, reason } => (attempt, reason),
             };
             // A check changes nothing at the service, so the handler may be stopped during it.
@@ -133,9 +190,9 @@ impl Calls {
             if checked_attempt.is_some() {
                 let reason = format!(
                     "another delivery has started a new attempt of {}",
-                    label(&call)
+                    label(&call.name, &call.id)
                 );
-                return Err(OnceError::new(reason));
+                return Err(self.postpone(&call, OnceError::new(reason)));
             }
             let Some(check) = once.check.take() else {
                 return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
@@ -144,11 +201,17 @@ impl Calls {
                 Ok(result) => return Ok(self.store_result(&call, result).await),
                 Err(error) if error.is_not_done => checked_attempt = Some(attempt),
                 Err(error) => {
-                    let reason = format!("the check of {} failed", label(&call));
+                    let reason = format!("the check of {} failed", label(&call.name, &call.id));
                     return Err(OnceError::new(reason).caused_by(error.source));
                 }
             }
         }
+    }
+
+    /// Makes the message fail with `error`, even if the handler catches it.
+    fn postpone(&self, call: &CallAttempt, error: OnceError) -> OnceError {
+        lock(&self.postponed).insert((call.name.clone(), call.id.clone()), chain(&error));
+        error
     }
 
     /// Looks up the call, and records the attempt if the call may be made.
@@ -176,37 +239,43 @@ impl Calls {
         &self,
         call: &CallAttempt,
         request: Request<'_>,
-    ) -> Result<String, OnceError> {
+    ) -> Result<Stored, OnceError> {
         self.timekeeper.record_call_start();
-        let error = match request.await {
+        let error = match send(call, request).await {
             Ok(result) => return Ok(self.store_result(call, result).await),
             Err(error) => error,
         };
         let reason = if error.is_not_done {
             self.end(call, None).await;
-            format!("the service did not act on {}", label(call))
+            format!("the service did not act on {}", label(&call.name, &call.id))
         } else {
-            format!("{} failed, and its outcome is unknown", label(call))
+            format!(
+                "{} failed, and its outcome is unknown",
+                label(&call.name, &call.id)
+            )
         };
         Err(OnceError::new(reason).caused_by(error.source))
     }
 
     /// Stores a result, and returns the one that later runs will get. If the database is
     /// unavailable, the handler still continues, because its message may be able to commit.
-    async fn store_result(&self, call: &CallAttempt, result: String) -> String {
-        let Some(stored) = self.end(call, Some(&result)).await else {
-            return result;
-        };
-        if stored != result {
-            let message = if stored.is_empty() {
-                "a call's result is not text of at most 512 bytes, so an empty result was stored"
-            } else {
+    async fn store_result(&self, call: &CallAttempt, result: String) -> Stored {
+        let stored = self.end(call, Some(&result)).await;
+        let different = stored.filter(|stored| *stored != result);
+        let is_discarded = different.as_deref() == Some("");
+        if different.is_some() && !is_discarded {
+            tracing::warn!(
+                name = call.name,
+                id = call.id,
                 "a call already has a different result, so the service may have acted twice: check \
                  the delay before a check, and any resolution by an operator"
-            };
-            tracing::warn!(name = call.name, id = call.id, "{message}");
+            );
         }
-        stored
+        Stored {
+            text: different.unwrap_or(result),
+            is_discarded,
+            attempt: None,
+        }
     }
 
     /// Records an outcome, and returns the stored result. After a failure, [`Calls::finish`] tries
@@ -220,16 +289,11 @@ impl Calls {
 
     fn remember(&self, call: &CallAttempt, result: Option<&str>) {
         let outcome = (call.clone(), result.map(str::to_owned));
-        self.unrecorded().push(outcome);
+        lock(&self.unrecorded).push(outcome);
     }
 
     fn forget(&self, call: &CallAttempt) {
-        self.unrecorded().retain(|(other, _)| other != call);
-    }
-
-    fn unrecorded(&self) -> MutexGuard<'_, Vec<KnownOutcome>> {
-        let unrecorded = self.unrecorded.lock();
-        unrecorded.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.unrecorded).retain(|(other, _)| other != call);
     }
 }
 
@@ -261,6 +325,6 @@ impl Drop for Running<'_> {
     }
 }
 
-fn label(call: &CallAttempt) -> String {
-    format!("the call {:?} for {:?}", call.name, call.id)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -23,6 +23,19 @@ impl CallError {
             source: reason.into(),
         }
     }
+
+    /// Returns whether this error came from [`not_done`](Self::not_done). Use it to test how your
+    /// code classifies a service's errors.
+    ///
+    /// ```
+    /// # use lambda_inbox::CallError;
+    /// assert!(CallError::not_done("status 429").is_not_done());
+    /// assert!(!CallError::from("timed out").is_not_done());
+    /// assert_eq!(CallError::from("timed out").to_string(), "timed out");
+    /// ```
+    pub fn is_not_done(&self) -> bool {
+        self.is_not_done
+    }
 }
 
 // `CallError` does not implement `Error`, because this conversion would then conflict with
@@ -33,6 +46,12 @@ impl<E: Into<BoxError>> From<E> for CallError {
             is_not_done: false,
             source: error.into(),
         }
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.source.fmt(f)
     }
 }
 
@@ -48,7 +67,9 @@ impl fmt::Debug for CallError {
 /// The reason why [`once`](crate::once()) has no result. Return it from the handler with `?`, so that
 /// the message is retried, or fails permanently if an operator must resolve the call.
 ///
-/// If the call or the check failed, their error is the source.
+/// If the call or the check failed, their error is the source. You may catch such an error, as for
+/// an optional notification. But if `once` has postponed the call, for lack of time or of a
+/// connection or because an earlier attempt may still be running, the message is retried anyway.
 #[derive(thiserror::Error)]
 #[error("{message}")]
 pub struct OnceError {
@@ -71,3 +92,14 @@ impl OnceError {
 }
 
 lambda_inbox_connect::debug_is_text!(OnceError);
+
+/// Names a call in an error. An ID that is too long to be stored may be a whole body, so only its
+/// start is shown.
+pub(super) fn label(name: &str, id: &str) -> String {
+    let id = if id.len() > 512 {
+        &format!("{id:.32}...")
+    } else {
+        id
+    };
+    format!("the call {name:?} for {id:?}")
+}

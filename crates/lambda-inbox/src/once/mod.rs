@@ -4,23 +4,27 @@
 
 mod calls;
 mod error;
+mod json;
+mod request;
 
 pub use self::error::{CallError, OnceError};
+pub use self::json::{OnceJson, once_json};
 
 pub(crate) use self::calls::Calls;
 
+use self::request::Request;
 use futures_util::future::BoxFuture;
 use std::fmt;
 use std::time::Duration;
 
 const CHECK_AFTER_DEFAULT: Duration = Duration::from_secs(120);
 
-/// A call, or a check of whether it was made.
-type Request<'a> = BoxFuture<'a, Result<String, CallError>>;
+const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB (512 bytes before \
+                            schema version 27), so an empty result was stored";
 
 /// Calls a service that has no idempotency keys, such as a payment or email API, and returns the
 /// call's result. If the consumer has already made the call with this `name` and `id`, this returns
-/// the stored result instead.
+/// the stored result instead. For a result that is not a string, use [`once_json`].
 ///
 /// ```no_run
 /// use lambda_inbox::{CallError, HandlerError, Message, once, sqlx};
@@ -51,12 +55,34 @@ type Request<'a> = BoxFuture<'a, Result<String, CallError>>;
 ///
 /// | `call` returns | Meaning | `once` then |
 /// |---|---|---|
-/// | `Ok` | The service has acted. | Stores and returns the result. One that is longer than 512 bytes becomes empty. |
+/// | `Ok` | The service has acted. | Stores and returns the result. One that is longer than 256 KiB becomes empty. |
 /// | [`CallError::not_done`] | The service has certainly not acted. | Fails, and the next delivery calls again. |
 /// | Any other error, as from `?` | The outcome is unknown. | Fails, and later deliveries use [`check`](Once::check) or wait for an operator. |
 ///
 /// Disable the client's own retries, and give it a timeout. Send the request from within `call`,
 /// and not from a spawned task or thread, which would continue after the handler has been stopped.
+///
+/// Give each intended effect its own `id`, such as a payment attempt or a recipient. Do not use the
+/// message's ID, which changes in a redrive, and never change a call's name or the form of its ID.
+/// Write and publish after `once`, using only its result, because a retry skips `call`.
+///
+/// # Concurrent calls
+/// Use `join_all`, and look at the errors only after all calls have ended:
+///
+/// ```no_run
+/// # use lambda_inbox::{CallError, HandlerError, once};
+/// # async fn send(_: &str) -> Result<String, CallError> { unimplemented!() }
+/// # async fn notify(order: i64, recipients: &[String]) -> Result<(), HandlerError> {
+/// let calls = recipients.iter().map(|to| once("notice", format!("{order}/{to}"), send(to)).into_future());
+/// for result in futures_util::future::join_all(calls).await {
+///     result?;
+/// }
+/// # Ok(())
+/// # }
+/// ```
+///
+/// **Do not use `try_join!`, `try_join_all`, `try_collect`, or `?` in a loop over a buffered
+/// stream.** At the first error they drop the other calls, whose outcomes are then unknown.
 ///
 /// # Errors
 /// [`OnceError`], which the handler should return with `?`. `once` fails without calling if it is
@@ -116,7 +142,15 @@ impl<'a> IntoFuture for Once<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { Calls::current()?.run(self).await })
+        Box::pin(async move {
+            let name = self.name.clone();
+            let id = self.id.clone();
+            let stored = Calls::current()?.run(self).await?;
+            if stored.is_discarded {
+                tracing::warn!(name, id, "{EMPTY_RESULT}");
+            }
+            Ok(stored.text)
+        })
     }
 }
 

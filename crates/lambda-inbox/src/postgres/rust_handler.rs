@@ -160,7 +160,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let work = async {
             if !messages.is_empty() {
                 let handler = outbox.enter(self.call_and_check(messages, claim));
-                Arc::clone(calls).enter(handler).await?;
+                let result = Arc::clone(calls).enter(handler).await;
+                calls.retry_if_postponed(result)?;
             }
             Ok(())
         };

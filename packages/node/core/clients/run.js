@@ -67,8 +67,10 @@ class Run {
   awaitsCommit = false;
   hasWrittenOutside = false;
   startedAt = clock.now();
-  /** Its calls of `once`, until the inbox waits for them. @type {{ result: Promise<string> & { isAwaited: boolean }, isSettled: boolean }[]} */
+  /** Its calls of `once`, until the inbox waits for them. @type {{ result: Promise<unknown> & { isAwaited: boolean }, isSettled: boolean }[]} */
   calls = [];
+  /** The error of each call that `once` has left for a later delivery, by its label. @type {Map<string, Error> | undefined} */
+  postponedCalls;
   #isInHook = false;
   #isCounted = false;
   /** @type {(hasCommitted: boolean) => void} */

@@ -6,11 +6,12 @@ const { watch } = require('../clients/index');
 const { isStronger, levelOf } = require('../clients/isolation');
 const { Queries } = require('../clients/queries');
 const { context } = require('../clients/run');
-const { hasState } = require('../ground/errors');
+const { hasState, unlisted } = require('../ground/errors');
 const { caller } = require('../ground/place');
 const { first } = require('../ground/sql');
 const { traceHeaderFor } = require('../outbox/outbox');
 const { Writes } = require('../postgres/writes');
+const { Permanent } = require('../source/item');
 const { checkResult } = require('./result');
 
 /** @import { Invocation } from '../batch/invocation.js' */
@@ -60,12 +61,14 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
           await Promise.all(run.calls.splice(0).map(({ result }) => result));
           await queries.finish();
         }
+        throwIfPostponed(run);
         if (queries.doubt) run.objectTo(queries.doubt);
       };
       try {
         const options = { invocation, hasImplicitTx: Boolean(client.hasImplicitTx?.()) };
         await (rules.joins ? require('../clients/join/index').runJoined(run, fence, options, work) : context.run(run, work));
       } catch (error) {
+        if (unlisted(error) instanceof Permanent && !run.failure) throwIfPostponed(run);
         // If the handler has not caught a lock timeout, its own error shows where it has waited.
         throw hasState(run.failure, /^55P03$/) && hasState(error, /^55P03$/) ? error : (run.failure ?? error);
       } finally {
@@ -78,6 +81,12 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       if (run.failure) throw run.failure;
     },
   };
+}
+
+/** A handler that catches each error of `once` would otherwise lose the call. @param {{ postponedCalls?: Map<string, Error> }} run */
+function throwIfPostponed({ postponedCalls }) {
+  const [error] = postponedCalls?.values() ?? [];
+  if (error) throw error;
 }
 
 /** @type {(asked: string, actual: unknown) => string} */

@@ -8,17 +8,19 @@ const { context } = require('../clients/run');
 const { randomUUID } = require('../ground/builtin').crypto;
 const { clock } = require('../ground/clock');
 const { NotDone, reason } = require('../ground/errors');
-const { Calls, NEEDS_SPARE } = require('../postgres/calls');
+const { Calls, NEEDS_SPARE, UNKNOWN_OUTCOME } = require('../postgres/calls');
 const { Permanent } = require('../source/item');
+const { AS_JSON, AS_TEXT, isErrorResponse, isInteger } = require('./call-results');
 const { Watched } = require('./publications');
 
-/** @import { OnceOptions } from '../../index.js' */
 /** @import { Client } from '../clients/driver.js' */
 /** @import { Call, CallState } from '../postgres/calls.js' */
 
 /** @typedef {InstanceType<typeof import('../clients/run.js').Run>} HandlerRun */
-/** @typedef {[name: string, id: string | number | bigint, request: () => unknown, options?: OnceOptions]} Arguments */
-/** @typedef {Call & { run: HandlerRun, calls: InstanceType<typeof Calls>, request: () => unknown, check?: () => unknown }} Prepared */
+/** @typedef {{ check?: () => unknown, checkAfterSeconds?: number, json?: boolean }} Options */
+/** @typedef {[name: string, id: string | number | bigint, request: () => unknown, options?: Options]} Arguments */
+/** @typedef {{ request: () => unknown, check?: () => unknown, format: import('./call-results.js').Format }} Requests */
+/** @typedef {Call & Requests & { run: HandlerRun, calls: InstanceType<typeof Calls> }} Prepared */
 
 const CHECK_AFTER_SECONDS = 120;
 
@@ -32,11 +34,10 @@ const NO_HANDLER =
 const ENDED =
   'once was called after its handler had ended or was stopped, so the call was not made: await it in the handler, and bind the ' +
   'callbacks of a shared queue or limiter with AsyncResource.bind';
-const EMPTY_RESULT = "a call's result is not text of at most 512 bytes, so an empty result was stored";
 const OTHER_RESULT =
   'a call already has a different result, so the service may have acted twice: check checkAfterSeconds, and any resolution by an operator';
 
-/** See types/inbox.d.ts. @type {(client: Client, rules: HandlerRun['rules'], args: Arguments) => Promise<string>} */
+/** See types/inbox.d.ts. @type {(client: Client, rules: HandlerRun['rules'], args: Arguments) => Promise<any>} */
 function once(client, rules, args) {
   const run = context.getStore();
   if (run?.rules !== rules) return Promise.reject(new Error(NO_HANDLER));
@@ -55,19 +56,26 @@ function once(client, rules, args) {
 
 /** Throws if the call cannot be protected. @type {(client: Client, run: HandlerRun, args: Arguments) => Prepared} */
 function prepare(client, run, [name, id, request, options = {}]) {
-  const isId = typeof id === 'string' || typeof id === 'bigint' || Number.isSafeInteger(id);
+  const isId = typeof id === 'string' || isInteger(id);
   if (request instanceof Promise) throw new TypeError(ALREADY_STARTED);
   if (typeof name !== 'string' || !isId || typeof request !== 'function') throw new TypeError(USAGE);
-  const { check, checkAfterSeconds = CHECK_AFTER_SECONDS, ...others } = options;
+  const { check, checkAfterSeconds = CHECK_AFTER_SECONDS, json = false, ...others } = options;
   const hasValidValues = (check === undefined || typeof check === 'function') && typeof checkAfterSeconds === 'number';
-  if (typeof options !== 'object' || !hasValidValues || Object.keys(others).length) {
-    throw new TypeError('the options of once are check (a function) and checkAfterSeconds (a number)');
+  if (typeof options !== 'object' || !hasValidValues || typeof json !== 'boolean' || Object.keys(others).length) {
+    throw new TypeError('the options of once are check (a function), checkAfterSeconds (a number) and json (a boolean)');
   }
   if (run.isBulk) throw new Error('once does not work in a bulk handler, so the call was not made: use inbox.handler()');
   if (run.hasEnded) throw new Error(ENDED);
+  const label = labelOf(name, String(id));
+  // The handler may retry a postponed call itself.
+  run.postponedCalls?.delete(label);
+  // The message will be retried, so if this call is a fallback for a postponed one, both would be made.
+  const [earlier] = run.postponedCalls?.values() ?? [];
+  if (earlier) throw postpone({ run, label }, earlier.message);
   // We cannot see the size of an adapter's pool. If it is too small, begin_call times out.
   if (isDriver(client) && client.size <= run.invocation.settings.concurrency) {
-    throw new Error(
+    throw postpone(
+      { run, label },
       `${NEEDS_SPARE}, so the call was not made: make the pool, which has ${client.size}, larger than the concurrency option`,
     );
   }
@@ -75,23 +83,49 @@ function prepare(client, run, [name, id, request, options = {}]) {
   // A call may be the handler's only effect.
   run.hasWrittenOutside = true;
   const calls = (run.invocation.calls ??= new Calls(client, run.invocation));
-  const label = `the call ${JSON.stringify(name)} for ${JSON.stringify(String(id))}`;
-  return { name, id: String(id), attempt: randomUUID(), label, checkAfterSeconds, run, calls, request, check };
+  const format = json ? AS_JSON : AS_TEXT;
+  return { name, id: String(id), attempt: randomUUID(), label, checkAfterSeconds, run, calls, request, check, format };
 }
 
-/** Returns the call's stored result, or makes the call if that is safe. @type {(call: Prepared) => Promise<string>} */
+/** An ID that is too long to be stored may be a whole body, so only its start is shown. @type {(name: string, id: string) => string} */
+function labelOf(name, id) {
+  return `the call ${JSON.stringify(name)} for ${JSON.stringify(Buffer.byteLength(id) > 512 ? `${id.slice(0, 32)}...` : id)}`;
+}
+
+/** Returns an error that fails the message even if it is caught. @type {(call: Pick<Prepared, 'run' | 'label'>, why: string) => Error} */
+function postpone({ run, label }, why) {
+  const error = new Error(why);
+  (run.postponedCalls ??= new Map()).set(label, error);
+  return error;
+}
+
+/** Returns the call's stored result, or makes the call if that is safe. @type {(call: Prepared) => Promise<unknown>} */
 async function resultOf(call) {
   let found = await whileRunning(call, tryCall(call));
   if (found.state === 'unknown') {
     if (!call.check) throw new Permanent(found.reason);
     // A check changes nothing at the service, so the handler may be stopped during it.
     const { result, notDone } = await outcomeOf(call.check);
-    if (typeof result === 'string') return store(call, result);
-    if (!notDone) throw new TypeError(`the check of ${call.label} must return a string if the service has acted, or else throw NotDone`);
+    if (call.format.isFound(result)) return store(call, result);
+    if (!notDone) {
+      throw new TypeError(`the check of ${call.label} must return ${call.format.expected} if the service has acted, or else throw NotDone`);
+    }
     found = await whileRunning(call, tryCall(call, found.attempt));
   }
-  if (found.state === 'done') return found.result;
-  throw new Error(found.state === 'retry' ? found.reason : `another delivery has started a new attempt of ${call.label}`);
+  if (found.state === 'called') return found.value;
+  if (found.state === 'done') return replay(call, found);
+  throw postpone(call, found.state === 'retry' ? found.reason : `another delivery has started a new attempt of ${call.label}`);
+}
+
+/** Returns the result that an earlier run has stored. @type {(call: Prepared, stored: { result: string, attempt?: string }) => unknown} */
+function replay(call, { result, attempt }) {
+  log(call, 'info', 'a call was skipped, and its stored result was used');
+  const value = call.format.decode(result);
+  if (value !== undefined) return value;
+  const repair = attempt
+    ? `\`inboxctl calls done ${attempt} --replace --result VALUE\` with the result as JSON`
+    : 'the migrations so that `inboxctl calls done` can replace it';
+  throw new Permanent(`the result of ${call.label} is missing or cannot be decoded: run ${repair}, and redrive the message`);
 }
 
 /** Extends the handler's turn, and delays the response, until `work` has ended. @type {<T>(call: Prepared, work: Promise<T>) => Promise<T>} */
@@ -100,7 +134,10 @@ function whileRunning({ run, calls }, work) {
   return work.finally(() => calls.running.delete(work));
 }
 
-/** Makes the call if begin_call allows it. @type {(call: Prepared, replaces?: string) => Promise<CallState>} */
+/**
+ * Makes the call if begin_call allows it.
+ * @type {(call: Prepared, replaces?: string) => Promise<CallState | { state: 'called', value: unknown }>}
+ */
 async function tryCall(call, replaces) {
   const { run, calls, label } = call;
   const { progress } = run.invocation;
@@ -109,13 +146,13 @@ async function tryCall(call, replaces) {
   if (found.state !== 'call') return found;
   if (!mayStart(run)) {
     await calls.end(call, null);
-    throw new Error(`${label} was not started, because its handler has ended or has too little time left`);
+    throw postpone(call, `${label} was not started, because its handler has ended or has too little time left`);
   }
   progress.hasAnyCallStarted = true;
   calls.sending.add(call);
   try {
-    const { result, notDone } = await outcomeOf(call.request).finally(() => calls.sending.delete(call));
-    if (!notDone) return { state: 'done', result: await store(call, result) };
+    const { result, notDone } = await send(call).finally(() => calls.sending.delete(call));
+    if (!notDone) return { state: 'called', value: await store(call, result) };
     await calls.end(call, null);
     // An outer `once` would mistake a NotDone for the outcome of its own call.
     throw new Error(`the service did not act on ${label}`, { cause: notDone });
@@ -128,6 +165,23 @@ async function tryCall(call, replaces) {
 function mayStart({ hasEnded, startedAt, invocation: { time, ends, progress } }) {
   const began = ends - time;
   return !hasEnded && mayStartCall({ ...progress, time, elapsed: clock.now() - began, handlerStarted: startedAt - began });
+}
+
+/** Runs the call's request, and logs it if the outcome is unknown. @type {(call: Prepared) => ReturnType<typeof outcomeOf>} */
+async function send(call) {
+  try {
+    const outcome = await outcomeOf(call.request);
+    if (isErrorResponse(outcome.result)) {
+      const returned = `returned a response with HTTP status ${outcome.result.status}`;
+      const advice = 'check the status in the call, and use NotDone for 429';
+      if (call.run.rules.isStrict) throw new Error(`${call.label} ${returned}, so its outcome is unknown: ${advice}`);
+      log(call, 'warn', `a call ${returned}, which counts as done without strict: ${advice}`);
+    }
+    return outcome;
+  } catch (error) {
+    log(call, 'warn', UNKNOWN_OUTCOME);
+    throw error;
+  }
 }
 
 /**
@@ -145,15 +199,21 @@ async function outcomeOf(ask) {
 
 /**
  * Stores a result, and returns the one that later runs will get. The service has acted even if `result` is unusable.
- * @type {(call: Prepared, result: unknown) => Promise<string>}
+ * @type {(call: Prepared, result: unknown) => Promise<unknown>}
  */
 async function store(call, result) {
-  const { run, calls, name, id } = call;
-  // UTF-8 cannot encode an unpaired surrogate.
-  const isText = typeof result === 'string' && !/\p{Surrogate}/u.test(result);
-  const stored = (await calls.end(call, isText ? result : '')) ?? '';
-  if (stored !== (result ?? '')) run.rules.log('warn', stored ? OTHER_RESULT : EMPTY_RESULT, { message_id: run.messageId, name, id });
-  return stored;
+  const { calls, format } = call;
+  const text = format.encode(result);
+  const stored = (await calls.end(call, text ?? '')) ?? '';
+  if (stored !== text) log(call, 'warn', stored ? OTHER_RESULT : format.warning);
+  const value = format.decode(stored);
+  // If later runs will fail to decode the result, this one can still commit with the original.
+  return value === undefined ? result : value;
+}
+
+/** @type {(call: Prepared, level: 'info' | 'warn', text: string) => void} */
+function log({ run, name, id }, level, text) {
+  run.rules.log(level, text, { message_id: run.messageId, name, id });
 }
 
 module.exports = { once };

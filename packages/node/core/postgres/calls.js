@@ -8,13 +8,13 @@ const { unwatched } = require('../clients/run');
 const { clock } = require('../ground/clock');
 const { Late, endsWithin } = require('../ground/deadline');
 const { hasState, reason } = require('../ground/errors');
-const { bytes, first, literal, schema } = require('../ground/sql');
+const { bytes, first, fromHex, literal, schema } = require('../ground/sql');
 const { RESERVE_MS } = require('../record/messages');
 
 /** @typedef {{ name: string, id: string, attempt: string, label: string, checkAfterSeconds: number }} Call */
 
 /**
- * @typedef {{ state: 'call' } | { state: 'done', result: string } | { state: 'retry', reason: string }
+ * @typedef {{ state: 'call' } | { state: 'done', result: string, attempt?: string } | { state: 'retry', reason: string }
  *   | { state: 'unknown', attempt: string, reason: string }} CallState
  */
 
@@ -22,7 +22,10 @@ const { RESERVE_MS } = require('../record/messages');
 const RESPONSE_MS = 3000;
 
 /** end_call stores an empty result in place of one that is longer than this. */
-const RESULT_BYTES_MAX = 512;
+const RESULT_BYTES_MAX = 256 * 1024;
+
+/** A longer result must be prefixed with the byte 0xFF, which tells end_call that it has not been cut off. */
+const UNMARKED_BYTES_MAX = 512;
 
 /**
  * The SQLSTATEs of an invalid argument, of a missing function or privilege, and of a query in an open transaction. If that transaction is
@@ -31,6 +34,8 @@ const RESULT_BYTES_MAX = 512;
 const REFUSALS = /^(22...|42...|25001)$/;
 
 const NEEDS_SPARE = 'once needs a free connection, in the pool and in any pooler, while each running message holds another';
+
+const UNKNOWN_OUTCOME = 'the outcome of a call is unknown, so it needs a check or `inboxctl calls`';
 
 /** A query has certainly changed nothing, because it was not sent or the database has refused it. */
 class NotRecorded extends Error {}
@@ -70,9 +75,12 @@ class Calls {
       return state;
     } catch (error) {
       if (error instanceof NotRecorded) this.#unrecorded.delete(call);
+      const why = `${call.label} was not made: ${explain(error)}`;
+      // Only an invalid argument would fail again in a later delivery. A NUL in a literal is a syntax error.
+      if (!hasState(error, /^(22...|42601)$/)) return { state: 'retry', reason: why };
       // It has no cause, because the SQLSTATE would be mistaken for an error of the message's transaction.
       // eslint-disable-next-line preserve-caught-error
-      throw new Error(`${call.label} was not made: ${explain(error)}`);
+      throw new Error(why);
     }
   }
 
@@ -112,6 +120,7 @@ class Calls {
     }
     // Lambda would freeze such a call, and could thaw it after another delivery's check has found nothing.
     if (!this.sending.size || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
+    for (const { name, id } of this.sending) log('warn', UNKNOWN_OUTCOME, { name, id });
     const labels = [...this.sending].map(({ label }) => label).join(', ');
     log(
       'error',
@@ -122,8 +131,7 @@ class Calls {
 
   /** @type {(call: Call, result: string | null) => Promise<string | null>} */
   async #record(call, result) {
-    // One extra character is enough to show that a result is too long.
-    const stored = await this.#query('end_call', call, [literal(call.attempt), bytes(result?.slice(0, RESULT_BYTES_MAX + 1))]);
+    const stored = await this.#query('end_call', call, [literal(call.attempt), resultSql(result)]);
     this.#unrecorded.delete(call);
     return stored.result;
   }
@@ -147,6 +155,13 @@ class Calls {
   }
 }
 
+/** @type {(result: string | null) => string} */
+function resultSql(result) {
+  const data = Buffer.from(result ?? '');
+  if (data.length <= UNMARKED_BYTES_MAX) return bytes(result);
+  return fromHex(data.length <= RESULT_BYTES_MAX ? `ff${data.toString('hex')}` : '');
+}
+
 /** @type {(error: unknown) => string} */
 function explain(error) {
   if (error instanceof NotRecorded) return explain(error.cause);
@@ -157,4 +172,4 @@ function explain(error) {
   return reason(error, 0).replace(/decode\('\w+'/g, 'decode(...');
 }
 
-module.exports = { Calls, NEEDS_SPARE };
+module.exports = { Calls, NEEDS_SPARE, UNKNOWN_OUTCOME };

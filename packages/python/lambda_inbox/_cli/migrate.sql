@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 26. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 27. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -89,6 +89,7 @@ WITH inbox AS (
         'readable(bytea)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
+        'replace_result(uuid, text, boolean, text)',
         'resolve_call(uuid, boolean, text)',
         'seconds_of(text, interval)',
         'session_waits()',
@@ -169,7 +170,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 26 THEN
+IF found_version > 27 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -182,7 +183,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, why_unsendable}';
+    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -227,13 +228,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 26 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 27 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 26 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 27 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 
@@ -4071,8 +4072,158 @@ GRANT EXECUTE ON FUNCTION "lambda_inbox".begin_call(text, text, text, uuid, floa
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (26, 'calls') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
 
+-- 27: long results
+IF true THEN EXECUTE $file___________________________________________________________$
+-- A call's result can have up to 256 KiB, and an operator can replace one that its handler cannot use. No table changes.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+
+-- As in file 26, but the state `done` includes the `attempt`, which replace_result() needs.
+CREATE OR REPLACE FUNCTION "lambda_inbox".begin_call(
+    consumer text, name text, id text, attempt uuid, check_after_seconds float8, replaces uuid
+) RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+    label text := format('the call %s for %s', to_json($2), to_json(call_id));
+    stored record;
+    seconds_left float8;
+BEGIN
+    -- The upper limit catches most values that were meant as milliseconds.
+    IF ($5 BETWEEN 0 AND 43200) IS NOT TRUE THEN
+        RAISE invalid_parameter_value USING MESSAGE = format('the delay before a check must be 0 to 43200 seconds, but is %s', $5);
+    END IF;
+    SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
+    IF stored.result IS NOT NULL THEN
+        UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'attempt', stored.attempt);
+    ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
+        -- If a deployment has changed the delay, the longer one applies.
+        seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
+        IF seconds_left > 0 THEN
+            RETURN json_build_object('state', 'retry', 'reason', format(
+                '%s was not repeated, because an earlier attempt has no result and may be running for another %s s', label, ceil(seconds_left)));
+        ELSIF stored.attempt IS DISTINCT FROM $6 THEN
+            RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'reason', format(
+                'the outcome of %s is unknown, so it was not repeated: find out whether the service has acted, run '
+                '`inboxctl calls done %2$s --result VALUE` or `inboxctl calls not-done %2$s`, and redrive the message', label, stored.attempt));
+        END IF;
+    END IF;
+    IF $4 IS NULL THEN
+        RETURN json_build_object('state', 'retry', 'reason', format(
+            '%s was not started, because it might not finish before the function''s timeout', label));
+    END IF;
+    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
+    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
+    -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
+    WHERE inbox_call.attempt = stored.attempt;
+    IF NOT FOUND THEN
+        RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
+    END IF;
+    RETURN json_build_object('state', 'call');
+END $_______________________________________________________________$;
+
+-- As in file 26, but with the higher limit. Release 0.1.8 cuts a result off after 513 characters, so a result of more than 512 bytes
+-- counts as complete only if it follows the byte 0xFF, which UTF-8 never contains. Version 26 stores an empty result in its place.
+CREATE OR REPLACE FUNCTION "lambda_inbox".end_call(consumer text, name text, id text, attempt uuid, result bytea) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+    stored text;
+BEGIN
+    IF $5 IS NULL THEN
+        -- No index serves IS TRUE, so the planner uses the primary key.
+        DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
+        RETURN json_build_object('result', NULL);
+    END IF;
+    BEGIN
+        stored := CASE
+            WHEN octet_length($5) <= 512 THEN convert_from($5, 'UTF8')
+            WHEN get_byte($5, 0) = 255 AND octet_length($5) <= 1 + 256 * 1024 THEN convert_from(substr($5, 2), 'UTF8')
+            ELSE ''
+        END;
+    EXCEPTION WHEN data_exception THEN
+        stored := '';
+    END;
+    -- A late result counts even if its attempt has been replaced or deleted.
+    INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, stored, clock_timestamp())
+    ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, excluded.result), used_at = excluded.used_at
+    RETURNING c.result INTO stored;
+    RETURN json_build_object('result', stored);
+END $_______________________________________________________________$;
+
+-- As in file 26, but with the higher limit.
+CREATE OR REPLACE FUNCTION "lambda_inbox".resolve_call(attempt uuid, is_done boolean, result text DEFAULT '') RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    stored record;
+    seconds_left float8;
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 256 KiB';
+    END IF;
+    SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE attempt = $1 AND result IS NULL FOR UPDATE;
+    seconds_left := stored.check_after_seconds - date_part('epoch', clock_timestamp() - stored.started_at);
+    IF NOT FOUND THEN
+        RAISE no_data_found USING MESSAGE = format(
+            'no call with an unknown outcome has the attempt %s: it may have been resolved or replaced, so list the calls again', $1);
+    ELSIF seconds_left > 0 THEN
+        RAISE object_in_use USING MESSAGE = format(
+            'the attempt %s may still be running: wait %s s, and then ask the service again', $1, ceil(seconds_left));
+    ELSIF is_done THEN
+        UPDATE "lambda_inbox".inbox_call SET result = $3, used_at = clock_timestamp() WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
+    ELSE
+        DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
+    END IF;
+    PERFORM "lambda_inbox".flush();
+END $_______________________________________________________________$;
+
+-- Replaces the empty result of a call that is done, or with `may_overwrite` any result. Returns the call, or no row if there is none.
+-- This rare repair reads the whole table, because an index on every attempt would slow down each call, and block calls while it is built.
+CREATE OR REPLACE FUNCTION "lambda_inbox".replace_result(
+    only_attempt uuid, new_result text, may_overwrite boolean DEFAULT false, only_consumer text DEFAULT NULL
+) RETURNS TABLE (consumer text, name text, id text, attempt uuid, started_at timestamptz)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $_______________________________________________________________$
+DECLARE
+    stored record;
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'replacing a result requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF (octet_length(convert_to(new_result, 'UTF8')) BETWEEN 1 AND 256 * 1024) IS NOT TRUE THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the new result must not be empty, and can have at most 256 KiB';
+    END IF;
+    -- The runbook for renaming a consumer copies its calls, so several rows can have the same attempt.
+    FOR stored IN SELECT * FROM "lambda_inbox".inbox_call AS c
+        WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
+    LOOP
+        IF stored.result <> '' AND may_overwrite IS NOT TRUE THEN
+            RAISE object_not_in_prerequisite_state USING MESSAGE = format(
+                'the attempt %s already has a result: to overwrite it, pass --replace to inboxctl', only_attempt);
+        END IF;
+        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, used_at = clock_timestamp()
+        WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
+        RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at;
+    END LOOP;
+    PERFORM "lambda_inbox".flush();
+END $_______________________________________________________________$;
+
+-- Default privileges may have revoked this. The function checks its caller.
+GRANT EXECUTE ON FUNCTION "lambda_inbox".replace_result(uuid, text, boolean, text) TO PUBLIC;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (27, 'long results') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 26 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 27 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -4130,5 +4281,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 26) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 27) AS version_after;
 COMMIT;

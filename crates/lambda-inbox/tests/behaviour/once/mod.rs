@@ -1,11 +1,15 @@
 //! `once` never repeats a call silently. The provider here is a list in memory, which records each
 //! call that it receives.
 
+mod caught;
+mod concurrent;
 mod faults;
 mod protocol;
+mod results;
 mod time;
 
-use crate::support::{World, ask, store_id};
+use crate::observability::telemetry::Lines;
+use crate::support::{MINUTE, World, ask, one, store_id};
 use lambda_inbox::{
     CallError, HandlerError, InboxBuilder, InboxService, Message, handler_fn, once,
 };
@@ -100,6 +104,24 @@ impl World {
         self.sql(&sql).await;
     }
 
+    /// Delivers a new message whose handler awaits `work`, and returns its outcome and reason.
+    async fn run(
+        &self,
+        work: impl Future<Output = Result<(), HandlerError>> + Send + 'static,
+    ) -> (lambda_inbox::Outcome, String) {
+        let work = Arc::new(Mutex::new(Some(work)));
+        let handler = handler_fn(async move |_: &Message<String>, _| {
+            let work = work.lock().unwrap().take().unwrap();
+            work.await
+        });
+        self.clear().await;
+        let service = self.inbox().build().unwrap().text_handler(handler);
+        crate::support::invoke(&service, MINUTE, one("m"))
+            .await
+            .unwrap();
+        self.only_report()
+    }
+
     /// Returns the outcome and the reason of the only message since the last call.
     fn only_report(&self) -> (lambda_inbox::Outcome, String) {
         let [report] = &self.reports()[..] else {
@@ -111,4 +133,17 @@ impl World {
 
 fn failure(text: &'static str) -> Result<(), HandlerError> {
     Err(text.into())
+}
+
+async fn never<T>() -> Result<T, CallError> {
+    panic!("the call was made");
+}
+
+fn capture_log() -> (Lines, tracing::dispatcher::DefaultGuard) {
+    let lines = Lines::default();
+    let subscriber = tracing_subscriber::fmt().with_writer(lines.clone());
+    (
+        lines,
+        lambda_inbox_testkit::log::capture(subscriber.finish()),
+    )
 }

@@ -1,6 +1,6 @@
 //! What a run does with the attempt or the result that it finds.
 
-use super::{Provider, Response, failure};
+use super::{Provider, Response, failure, never};
 use crate::observability::telemetry::Lines;
 use crate::support::{MINUTE, World, ask, invoke, many, one, store_id};
 use lambda_inbox::Outcome::{Failed, Poison, Processed};
@@ -167,7 +167,7 @@ async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
     async fn handler(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
         let (result, expected) = match message.body.as_str() {
             "fits" => ("é".repeat(256), "é".repeat(256)),
-            "long" => ("SECRETé".repeat(65), String::new()),
+            "long" => ("SECRETé".repeat(32 * 1024) + "x", String::new()),
             _ => ("SECRET\0".to_owned(), String::new()),
         };
         assert_eq!(
@@ -198,9 +198,6 @@ async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
 
 #[tokio::test]
 async fn once_fails_before_the_call_where_it_cannot_keep_its_promise() {
-    async fn never() -> Result<String, CallError> {
-        panic!("the call was made");
-    }
     async fn bulk(_: &[Message<u32>], _: &mut PgConnection) -> Result<(), BulkError> {
         once("charge", 1, never()).await?;
         Ok(())
@@ -225,6 +222,13 @@ async fn once_fails_before_the_call_where_it_cannot_keep_its_promise() {
     let single = world.inbox().build().unwrap().text_handler(single);
     fails_with(&bulk, "1", "use a handler for single messages").await;
     fails_with(&single, "spawned", "not in a spawned task").await;
+    fails_with(&single, "spawned", "InProcess").await;
+    fails_with(
+        &single,
+        &"é".repeat(257),
+        &format!("\"{}...\" was not made", "é".repeat(32)),
+    )
+    .await;
     fails_with(&single, " ", "an ID of 1 to 512 bytes").await;
     fails_with(&single, "00000000-0000-0000-0000-000000000000", "all-zero").await;
     assert_eq!(world.calls().await, "");

@@ -62,6 +62,24 @@ async fn a_handler_is_still_stopped_before_its_call_and_then_makes_none() {
 }
 
 #[tokio::test]
+async fn a_loop_that_catches_each_error_is_retried_until_it_has_made_all_calls() {
+    let world = World::new().await;
+    let notify = async || {
+        for recipient in ["a", "b"] {
+            let call = async {
+                take(40).await;
+                Ok("ok".to_owned())
+            };
+            let _ = once("notice", recipient, call).await;
+        }
+        Ok(())
+    };
+    let deliveries = async { [world.run(notify()).await.0, world.run(notify()).await.0] };
+    assert_eq!(with_a_still_clock(deliveries).await, [Failed, Processed]);
+    assert_eq!(world.calls().await, "a=ok b=ok");
+}
+
+#[tokio::test]
 async fn batches_of_slow_calls_finish_without_an_unknown_outcome() {
     let batches: [&[&[u32]]; 4] = [
         &[&[0_u32, 30][..]; 10],

@@ -17,13 +17,17 @@ from ..ground.driver import _value
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.sql import _literal, _schema, from_hex
 from ..ground.threads import within
+from .call_results import AsJson, AsText
 from .lease import Lease
 
 # The longest wait for the response to one query, in seconds.
 RESPONSE_TIMEOUT = 3.0
 
 # end_call stores an empty result in place of a longer one.
-RESULT_BYTES_MAX = 512
+RESULT_BYTES_MAX = 256 * 1024
+
+# A longer result must be prefixed with the byte 0xFF, which tells end_call that it has not been cut off.
+UNMARKED_BYTES_MAX = 512
 
 # The SQLSTATEs with which the server rejects a query's arguments, its caller, its transaction or a missing function.
 REJECTIONS = ("0A", "22", "25001", "3F", "42")
@@ -35,7 +39,6 @@ NOTHING_TO_RECORD = object()
 NOT_MIGRATED = "once needs version 26 of the inbox's tables, so run the migrations (`python -m lambda_inbox migrate`)"
 NO_RESPONSE = "the database did not respond in time; once needs a free connection besides the message's, in the pool and in any pooler"
 SAME_CONNECTION = "once needs a connection besides the message's: make the pool or the adapter's `transaction` use a separate one each time"
-EMPTY_RESULT = "a call's result is not text of at most 512 bytes, so an empty result was stored"
 DIFFERENT_RESULT = (
     "a call already has a different result, so the service may have acted twice: check the delay before a check, and any resolution by an "
     "operator"
@@ -47,13 +50,21 @@ STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the
 class CallAttempt:
     """One attempt to make a call."""
 
-    def __init__(self, name: str, id: str):
+    def __init__(self, name: str, id: str, format: AsText | AsJson):
         self.name = name
         self.id = id
+        self.format = format
+        self.log_fields = {"call": name, "id": id}
         self.uuid = uuid.uuid4()
-        self.label = f"the call {json.dumps(name)} for {json.dumps(id)}"
+        self.label = label_of(name, id)
         # What this process knows and the table may not. A stop can land anywhere, so `Calls.finish` records what is left here.
         self.outcome: object = NOTHING_TO_RECORD
+
+
+def label_of(name: str, id: str) -> str:
+    """An ID that is too long to be stored may be a whole body, so only its start is shown."""
+    shown = f"{id[:32]}..." if len(id.encode(errors="replace")) > 512 else id
+    return f"the call {json.dumps(name)} for {json.dumps(shown)}"
 
 
 class _Query:
@@ -89,8 +100,8 @@ class Calls:
         # The tasks, coroutines, threads and futures that may still be making a call.
         self.running: set[Any] = set()
 
-    def new_attempt(self, name: str, id: str) -> CallAttempt:
-        attempt = CallAttempt(name, id)
+    def new_attempt(self, name: str, id: str, format: AsText | AsJson) -> CallAttempt:
+        attempt = CallAttempt(name, id, format)
         self._attempts.append(attempt)
         return attempt
 
@@ -105,8 +116,12 @@ class Calls:
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
             if not query.tries_in_doubt:
                 attempt.outcome = NOTHING_TO_RECORD
+            reason = f"{attempt.label} was not made: {_reason_of(error)}"
+            # Only an invalid argument would fail again in a later delivery. A NUL in a literal is a syntax error.
+            if not sqlstate(error).startswith(("22", "42601")):
+                return {"state": "retry", "reason": reason}
             # As a cause, the driver's error would pass for a failure of the message's own transaction.
-            raise RuntimeError(f"{attempt.label} was not made: {_reason_of(error)}") from None
+            raise RuntimeError(reason) from None
         if answer["state"] != "call":
             attempt.outcome = NOTHING_TO_RECORD
         return answer
@@ -115,13 +130,13 @@ class Calls:
         """Records the attempt's outcome, and returns the result that later runs will get. If the database is unavailable, the handler
         still gets its result, because its message may be able to commit."""
         outcome = attempt.outcome
-        result = outcome if isinstance(outcome, str) else ""
         if outcome is NOTHING_TO_RECORD:
-            return result
-        # One extra byte is enough to show that a result is too long.
-        digits = None if outcome is NOT_DONE else result.encode(errors="surrogatepass")[: RESULT_BYTES_MAX + 1].hex()
+            return ""
+        text = None if outcome is NOT_DONE else attempt.format.encode(outcome)
+        result = text or ""
+        digits = None if outcome is NOT_DONE else _result_bytes(result).hex()
         query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", from_hex(digits)])
-        fields = {"call": attempt.name, "id": attempt.id}
+        fields = attempt.log_fields
         ends = self._invocation.ends
         try:
             answer = await (self._send_last(query, ends - RESERVE / 5) if is_last_try else self._send_with_lock(query, ends - RESERVE / 2))
@@ -130,9 +145,8 @@ class Calls:
                 self._invocation.log("warn", NOT_STORED, {**fields, "has_acted": outcome is not NOT_DONE, "reason": _reason_of(error)})
             return result
         attempt.outcome = NOTHING_TO_RECORD
-        is_text = outcome is None or isinstance(outcome, str)
-        if outcome is not NOT_DONE and (answer["result"] != result or not is_text):
-            self._invocation.log("warn", DIFFERENT_RESULT if answer["result"] else EMPTY_RESULT, fields)
+        if outcome is not NOT_DONE and answer["result"] != text:
+            self._invocation.log("warn", DIFFERENT_RESULT if answer["result"] else attempt.format.warning, fields)
         return answer["result"]
 
     async def finish(self) -> None:
@@ -196,6 +210,13 @@ class Calls:
             text = await lease.run_within(min(seconds, RESPONSE_TIMEOUT), query.send)
         answer: dict[str, str] = json.loads(text)
         return answer
+
+
+def _result_bytes(result: str) -> bytes:
+    data = result.encode(errors="surrogatepass")
+    if len(data) <= UNMARKED_BYTES_MAX:
+        return data
+    return b"\xff" + data if len(data) <= RESULT_BYTES_MAX else b""
 
 
 def _is_running(work: Any) -> bool:

@@ -7,20 +7,22 @@ import sys
 import weakref
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
+from contextlib import suppress
+from contextvars import ContextVar
 from functools import partial
 from typing import Any
-from uuid import UUID
 
 from ..batch.invocation import Invocation
 from ..clients.base import Client
 from ..clients.watch.run import Run, current_run
 from ..ground import clock
-from ..ground.deadline import RESERVE
+from ..ground.deadline import GRACE, RESERVE
 from ..ground.driver import _finish, _value
 from ..ground.errors import BoundaryViolation, _chain, first_line
 from ..settings import Settings
 from ..source.item import Permanent
-from .calls import NOT_DONE, NOTHING_TO_RECORD, Calls
+from .call_results import AsJson, AsText, is_error_response, to_text
+from .calls import NOT_DONE, NOTHING_TO_RECORD, Calls, label_of
 
 OUTSIDE_OF_HANDLER = (
     "once only works while a handler of the same inbox is running, so the call was not made: call it in that handler, and not in "
@@ -32,6 +34,9 @@ IN_THREAD = (
 )
 UNFINISHED = "the handler returned before inbox.once had finished: write `await` before it, or wait for its task or thread"
 NEVER_RAN = "returned a coroutine that has not run, so nothing was sent: await it, which needs an `async def` handler"
+UNKNOWN_OUTCOME = "the outcome of a call is unknown, so it needs a check or `inboxctl calls`"
+
+_is_in_call = ContextVar("lambda_inbox.is_in_call", default=False)
 
 
 class NotDone(Exception):
@@ -42,9 +47,12 @@ class NotDone(Exception):
     """
 
 
-def once(settings: Settings, client: Client, name: object, id: object, call: Any, check: Any, check_after_seconds: object) -> Any:
+def once(
+    settings: Settings, client: Client, name: object, id: object, call: Any, check: Any, check_after_seconds: object, json: object
+) -> Any:
     """Returns the result, or a coroutine in an asynchronous handler."""
-    if not isinstance(name, str) or not isinstance(id, (str, int, UUID)) or isinstance(id, bool):
+    text_id = to_text(id)
+    if not isinstance(name, str) or text_id is None:
         raise TypeError(
             f"once takes a name and an ID that is a string, an integer or a UUID, but got {type(name).__name__} and {type(id).__name__}"
         )
@@ -55,6 +63,8 @@ def once(settings: Settings, client: Client, name: object, id: object, call: Any
         )
     if not isinstance(check_after_seconds, (int, float)) or isinstance(check_after_seconds, bool):
         raise TypeError("check_after_seconds must be a number")
+    if not isinstance(json, bool):
+        raise TypeError("json must be True or False")
     run = current_run()
     if not run or run.is_over or run.invocation.settings is not settings:
         raise RuntimeError(OUTSIDE_OF_HANDLER)
@@ -63,12 +73,12 @@ def once(settings: Settings, client: Client, name: object, id: object, call: Any
     if run.invocation.is_async and not sys.modules["asyncio"]._get_running_loop():
         raise RuntimeError(IN_THREAD)
     if (size := client.spare().pool_size()) and size <= settings.concurrency:
-        raise RuntimeError(
+        run.postpone_call(
+            label_of(name, text_id),
             f"once needs a spare connection, so the call was not made: the pool's maximum size is {size}, and must exceed the inbox's "
-            f"concurrency of {settings.concurrency}"
+            f"concurrency of {settings.concurrency}",
         )
-    text_id = id if isinstance(id, str) else str(int(id) if isinstance(id, int) else id)
-    steps: Any = _Once(run, client, name, text_id, float(check_after_seconds)).run(call, check)
+    steps: Any = _Once(run, client, name, text_id, float(check_after_seconds), AsJson() if json else AsText()).run(call, check)
     # If the handler drops the coroutine, the error about the missing `await` has this name.
     steps.__qualname__ = "inbox.once"
     run.checks.append(partial(_check_finished, weakref.ref(steps)))
@@ -83,18 +93,33 @@ def _check_finished(reference: Callable[[], Any]) -> None:
 
 
 class _Once:
-    def __init__(self, run: Run, client: Client, name: str, id: str, check_after: float):
+    def __init__(self, run: Run, client: Client, name: str, id: str, check_after: float, format: AsText | AsJson):
         self._run = run
         self._invocation: Invocation = run.invocation
         # This is atomic, because a handler's threads may get here at the same time.
         self._calls: Calls = self._invocation.calls or vars(self._invocation).setdefault("calls", Calls(self._invocation, client))
-        self._attempt = self._calls.new_attempt(name, id)
+        self._attempt = self._calls.new_attempt(name, id, format)
         self._check_after = check_after
         self._is_cancelled = False
         self._is_outcome_known = False
 
-    async def run(self, call: Callable[[], Any], check: Callable[[], Any] | None) -> str:
+    async def run(self, call: Callable[[], Any], check: Callable[[], Any] | None) -> Any:
+        try:
+            return await self._result(call, check)
+        except Exception:
+            # In a `gather` or TaskGroup, this error could close the client that the other calls are using, and make their outcomes unknown.
+            # A nested call would wait for its own caller, and a stop would replace the error.
+            while self._invocation.is_async and self._run.running_calls and not _is_in_call.get() and self._invocation.left > GRACE:
+                await sys.modules["asyncio"].sleep(0.002)
+            raise
+
+    async def _result(self, call: Callable[[], Any], check: Callable[[], Any] | None) -> Any:
         label = self._attempt.label
+        # The handler may retry a postponed call itself.
+        self._run.postponed_calls.pop(label, None)
+        # The message will be retried, so if this call is a fallback for a postponed one, both would be made.
+        if earlier := list(self._run.postponed_calls.values()):
+            self._run.postpone_call(label, earlier[0])
         answer = await self._protected(self._begin_and_call(call, replaces=None))
         if answer["state"] == "unknown":
             if check is None:
@@ -107,22 +132,44 @@ class _Once:
             else:
                 return await self._store_found(found)
             answer = await self._protected(self._begin_and_call(call, replaces=answer["attempt"]))
-        if answer["state"] != "done":
-            raise RuntimeError(answer["reason"] if answer["state"] == "retry" else f"another delivery has repeated {label}")
-        return answer["result"]
+        if answer["state"] == "called":
+            return answer["value"]
+        if answer["state"] == "done":
+            return self._replay(answer["result"], answer.get("attempt"))
+        self._run.postpone_call(label, answer["reason"] if answer["state"] == "retry" else f"another delivery has repeated {label}")
 
-    async def _store_found(self, found: object) -> str:
-        if not isinstance(found, str):
+    def _replay(self, text: str, stored_attempt: str | None) -> Any:
+        """Returns the result that an earlier run has stored."""
+        self._invocation.log("info", "a call was skipped, and its stored result was used", self._attempt.log_fields)
+        with suppress(ValueError):
+            return self._attempt.format.decode(text)
+        if stored_attempt:
+            repair = f"`inboxctl calls done {stored_attempt} --replace --result VALUE` with the result as JSON"
+        else:
+            repair = "the migrations so that `inboxctl calls done` can replace it"
+        raise Permanent(f"the result of {self._attempt.label} is missing or cannot be decoded: run {repair}, and redrive the message")
+
+    async def _store_found(self, found: object) -> Any:
+        attempt = self._attempt
+        if not attempt.format.is_found(found):
             if inspect.iscoroutine(found):
                 found.close()
             raise TypeError(
-                f"the check of {self._attempt.label} returned {type(found).__name__}: return a string if the service has acted, or raise "
-                "NotDone if it has not"
+                f"the check of {attempt.label} returned {type(found).__name__}: return {attempt.format.expected} if the service has acted, "
+                "or raise NotDone if it has not"
             )
-        self._attempt.outcome = found
-        return await self._calls.end(self._attempt)
+        attempt.outcome = found
+        return await self._store(found)
 
-    async def _protected(self, steps: Coroutine[Any, Any, dict[str, str]]) -> dict[str, str]:
+    async def _store(self, original: object) -> Any:
+        """Records the attempt's outcome, and returns what later runs will get. If they will fail to decode it, returns the original."""
+        text = await self._calls.end(self._attempt)
+        try:
+            return self._attempt.format.decode(text)
+        except ValueError:
+            return original
+
+    async def _protected(self, steps: Coroutine[Any, Any, dict[str, Any]]) -> dict[str, Any]:
         """Runs the steps so that only the end of the handlers' time interrupts them, because that leaves a call's outcome unknown."""
         running = self._calls.running
         if not self._invocation.is_async:
@@ -140,10 +187,10 @@ class _Once:
         except asyncio.CancelledError:
             self._is_cancelled = True
             raise
-        answer: dict[str, str] = task.result()
+        answer: dict[str, Any] = task.result()
         return answer
 
-    async def _begin_and_call(self, call: Callable[[], Any], replaces: str | None) -> dict[str, str]:
+    async def _begin_and_call(self, call: Callable[[], Any], replaces: str | None) -> dict[str, Any]:
         run = self._run
         if self._is_stopped():
             raise RuntimeError(f"{self._attempt.label} was not made, because its handler has been stopped or has ended")
@@ -153,13 +200,13 @@ class _Once:
         try:
             run.deadline.extend(handlers_end)
             answer = await self._calls.begin(self._attempt, self._may_start(), self._check_after, replaces)
-            return {"state": "done", "result": await self._call_in_time(call, began)} if answer["state"] == "call" else answer
+            return await self._call_in_time(call, began) if answer["state"] == "call" else answer
         finally:
             run.running_calls.discard(self._attempt)
             if not run.running_calls and not run.is_over:
                 run.deadline.cancel_extension(handlers_end)
 
-    async def _call_in_time(self, call: Callable[[], Any], began: float) -> str:
+    async def _call_in_time(self, call: Callable[[], Any], began: float) -> dict[str, Any]:
         attempt = self._attempt
         turns = self._invocation.turns
         threads_before = self._run.running_threads()
@@ -169,20 +216,25 @@ class _Once:
         if attempt.outcome is NOT_DONE or self._run.is_over:
             attempt.outcome = NOT_DONE
             await self._calls.end(attempt)
-            raise RuntimeError(f"{attempt.label} was not started, because its handler has ended or too little time is left")
+            reason = f"{attempt.label} was not started, because its handler has ended or too little time is left"
+            return {"state": "retry", "reason": reason}
         turns.is_patient = True
         try:
-            return await self._call(call)
+            return {"state": "called", "value": await self._call(call)}
         except BaseException:
             # A thread of the call, as with asyncio.to_thread, continues after a stop or a timeout.
             if not self._is_outcome_known:
                 self._calls.running.update(self._run.running_threads() - threads_before)
+                self._invocation.log("warn", UNKNOWN_OUTCOME, attempt.log_fields)
             raise
         finally:
             turns.note_call(clock.now() - began)
 
-    async def _call(self, call: Callable[[], Any]) -> str:
+    async def _call(self, call: Callable[[], Any]) -> Any:
         attempt = self._attempt
+        if self._invocation.is_async:
+            # The call has its own task, and therefore its own context.
+            _is_in_call.set(True)
         try:
             result = await _value(call()) if self._invocation.is_async else call()
         except NotDone as error:
@@ -192,17 +244,28 @@ class _Once:
             causes = ": ".join(first_line(it).removesuffix(": ") for it in _chain(error))
             # An enclosing `once` would take a NotDone for that of its own call.
             raise RuntimeError(f"the service did not act on {attempt.label}: {causes}") from error
-        # No function is called before a string is noted, because a stop could land there and lose it.
-        if result is None or result.__class__ is str or not (inspect.isawaitable(result) or isinstance(result, Future)):
+        # No function is called before a plain value is noted, because a stop could land there and lose it.
+        is_plain = result is None or result.__class__ in (str, int, dict, list)
+        if not is_plain and is_error_response(result):
+            self._report_status(result.status_code)
+        if is_plain or not (inspect.isawaitable(result) or isinstance(result, Future)):
             attempt.outcome = result
             self._is_outcome_known = True
-            return await self._calls.end(attempt)
+            return await self._store(result)
         if not inspect.iscoroutine(result) or inspect.getcoroutinestate(result) != inspect.CORO_CREATED:
             raise TypeError(f"{attempt.label} returned work that may still be running, so its outcome is unknown: wait for it in the call")
         attempt.outcome = NOT_DONE
+        self._is_outcome_known = True
         result.close()
         await self._calls.end(attempt)
         raise TypeError(f"{attempt.label} {NEVER_RAN}")
+
+    def _report_status(self, status: int) -> None:
+        returned = f"returned a response with HTTP status {status}"
+        advice = "check the status in the call, and use NotDone for 429"
+        if self._run.is_strict:
+            raise RuntimeError(f"{self._attempt.label} {returned}, so its outcome is unknown: {advice}")
+        self._invocation.log("warn", f"a call {returned}, which counts as done without strict: {advice}", self._attempt.log_fields)
 
     def _is_stopped(self) -> bool:
         return self._is_cancelled or self._run.is_over or self._run.deadline.has_stopped

@@ -222,6 +222,8 @@ class Transaction:
                 with loan.guarded():
                     await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run_sync(run, deadline))
         except Exception as error:
+            if isinstance(real_error(error), Permanent):
+                run.raise_if_postponed()
             # The handler may have turned our refusal into an error of its own. An uncaught lock timeout shows where it has waited.
             if is_lock_timeout(error) or not ((run.joins or run.is_strict) and follows_from(error, loan.violation)):
                 raise
@@ -231,6 +233,7 @@ class Transaction:
             raise loan.violation
         for check in run.checks:
             check()
+        run.raise_if_postponed()
         await loan.flush()
         if self._invocation.fails_before_commit:
             raise RuntimeError("the test forced a failure before the COMMIT")

@@ -59,6 +59,17 @@ class Run(Scope):
         self.kept: set[Any] = set()
         # The calls of `once` that are in progress. They extend the handler's turn.
         self.running_calls: set[object] = set()
+        # The reason for each call that `once` has left for a later delivery, by its label.
+        self.postponed_calls: dict[str, str] = {}
+
+    def postpone_call(self, label: str, reason: str) -> NoReturn:
+        self.postponed_calls[label] = reason
+        raise RuntimeError(reason)
+
+    def raise_if_postponed(self) -> None:
+        """A handler that catches each error of `once` would otherwise lose the call."""
+        if reasons := list(self.postponed_calls.values()):
+            raise RuntimeError(reasons[0]) from None
 
     @property
     def joins(self) -> bool:

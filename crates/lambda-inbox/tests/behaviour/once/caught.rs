@@ -1,0 +1,89 @@
+//! Which errors of `once` a handler can catch and still commit.
+
+use super::{failure, never};
+use crate::support::World;
+use lambda_inbox::Outcome::{Failed, Processed};
+use lambda_inbox::{CallError, HandlerError, once};
+use std::time::Duration;
+
+async fn leave_unknown() -> Result<(), HandlerError> {
+    let call = once("notice", "a", async { Err("reset".into()) });
+    call.check_after(Duration::ZERO).await.unwrap_err();
+    Ok(())
+}
+
+async fn catch_and_return(result: Result<(), HandlerError>) -> Result<(), HandlerError> {
+    once("notice", "a", never()).await.unwrap_err();
+    result
+}
+
+#[tokio::test]
+async fn the_calls_own_error_not_done_an_invalid_id_and_an_unknown_outcome_can_be_caught() {
+    let world = World::new().await;
+    let work = async {
+        once("notice", "b", async { Err(CallError::not_done("429")) })
+            .await
+            .unwrap_err();
+        once("notice", " ", never()).await.unwrap_err();
+        once("notice", "\0", never()).await.unwrap_err();
+        leave_unknown().await
+    };
+    assert_eq!(world.run(work).await.0, Processed);
+    world.age_attempts(120).await;
+    assert_eq!(world.run(catch_and_return(Ok(()))).await.0, Processed);
+}
+
+#[tokio::test]
+async fn an_attempt_that_may_be_running_retries_the_message_whatever_the_handler_returns() {
+    let world = World::new().await;
+    world.run(leave_unknown()).await;
+    for (result, expected) in [
+        (Ok(()), "may be running"),
+        (
+            Err(HandlerError::permanent("bad address")),
+            "may be running",
+        ),
+        (failure("its own retry"), "its own retry"),
+    ] {
+        let (outcome, reason) = world.run(catch_and_return(result)).await;
+        assert!(outcome == Failed && reason.contains(expected), "{reason}");
+        assert_eq!(world.keys().await, 0);
+    }
+}
+
+#[tokio::test]
+async fn a_call_that_cannot_be_recorded_retries_the_message() {
+    let world = World::new().await;
+    world.sql("DROP FUNCTION lambda_inbox.begin_call").await;
+    let (outcome, reason) = world.run(catch_and_return(Ok(()))).await;
+    assert!(
+        outcome == Failed && reason.contains("run the migrations"),
+        "{reason}"
+    );
+}
+
+#[tokio::test]
+async fn a_handler_may_retry_a_postponed_call_itself() {
+    let world = World::new().await;
+    let work = async {
+        leave_unknown().await?;
+        catch_and_return(Ok(())).await?;
+        let call = once("notice", "a", never()).check(async { Ok("sent".to_owned()) });
+        call.check_after(Duration::ZERO).await?;
+        Ok(())
+    };
+    assert_eq!(world.run(work).await.0, Processed);
+}
+
+#[tokio::test]
+async fn no_fallback_is_called_for_a_postponed_call() {
+    let world = World::new().await;
+    world.run(leave_unknown()).await;
+    let work = async {
+        catch_and_return(Ok(())).await?;
+        once("notice", "fallback", never()).await?;
+        Ok(())
+    };
+    assert!(world.run(work).await.1.contains("may be running"));
+    assert_eq!(world.calls().await, "a=?");
+}

@@ -1,0 +1,56 @@
+//! Several calls of one handler at the same time.
+
+use super::capture_log;
+use crate::support::World;
+use futures_util::future::{pending, try_join};
+use lambda_inbox::Outcome::Processed;
+use lambda_inbox::{CallError, once};
+use tokio::sync::Notify;
+
+#[tokio::test]
+async fn a_call_that_is_no_longer_polled_does_not_block_the_others() {
+    let world = World::new().await;
+    let work = async {
+        let mut stalled = once("mail", "a", async { Ok("1".to_owned()) }).into_future();
+        let _ = futures_util::poll!(&mut stalled);
+        once("mail", "b", async { Ok("2".to_owned()) }).await?;
+        stalled.await?;
+        Ok(())
+    };
+    assert_eq!(world.run(work).await.0, Processed);
+    assert_eq!(world.calls().await, "a=1 b=2");
+}
+
+#[tokio::test]
+async fn a_call_that_fails_or_is_dropped_gets_one_warning() {
+    let world = World::new().await;
+    let (log, _guard) = capture_log();
+    let work = async {
+        once("mail", "failed", async { Err("reset".into()) })
+            .await
+            .unwrap_err();
+        let started = Notify::new();
+        let slow = once("mail", "slow", async {
+            started.notify_one();
+            pending().await
+        });
+        let refused = once("mail", "refused", async {
+            started.notified().await;
+            Err(CallError::not_done("429"))
+        });
+        try_join(slow.into_future(), refused.into_future()).await?;
+        Ok(())
+    };
+    world.run(work).await;
+    assert_eq!(world.calls().await, "failed=? slow=?");
+    let log = log.text();
+    let warnings = log
+        .lines()
+        .filter(|line| line.contains("the outcome of a call is unknown"));
+    let found = warnings.map(|line| (line.contains("\"failed\""), line.contains("join_all")));
+    assert_eq!(
+        Vec::from_iter(found),
+        [(true, false), (false, true)],
+        "{log}"
+    );
+}

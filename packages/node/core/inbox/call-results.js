@@ -1,0 +1,61 @@
+'use strict';
+
+// Converts between the value that a call of `once` returns and the text that is stored.
+
+const LIMIT = 'at most 256 KiB (512 bytes before schema version 27)';
+
+/**
+ * @typedef {object} Format
+ * @property {(value: unknown) => string | undefined} encode Returns undefined if the value cannot be stored.
+ * @property {(text: string) => unknown} decode Returns undefined if the text is not in this format.
+ * @property {(value: unknown) => boolean} isFound Whether a check's value shows that the service has acted, unlike an empty search.
+ * @property {string} expected What a check must return.
+ * @property {string} warning What to log if a value cannot be stored.
+ */
+
+/** @type {(value: unknown) => boolean} */
+const isInteger = (value) => typeof value === 'bigint' || Number.isSafeInteger(value);
+
+/** @type {Format} */
+const AS_TEXT = {
+  encode(value) {
+    // UTF-8 cannot encode an unpaired surrogate.
+    if (typeof value === 'string') return /\p{Surrogate}/u.test(value) ? undefined : value;
+    return value == null || isInteger(value) ? String(value ?? '') : undefined;
+  },
+  decode: (text) => text,
+  isFound: (value) => typeof value === 'string' || (isInteger(value) && Number(value) > 0),
+  expected: 'a string or a positive integer',
+  warning: `a call's result is not text of ${LIMIT}, so an empty result was stored: for an object, use the json option`,
+};
+
+/** @type {Format} */
+const AS_JSON = {
+  encode: (value) => unlessItThrows(() => JSON.stringify(value ?? null, refuseLoss)),
+  decode: (text) => unlessItThrows(() => JSON.parse(text)),
+  isFound: (value) => ![undefined, 'null', 'false', '[]', '{}'].includes(AS_JSON.encode(value)),
+  expected: 'a value that JSON can hold, other than null, false, [] or {},',
+  warning: `a call's result cannot be stored as JSON of ${LIMIT}, so a retry would fail permanently: return only the fields that you need`,
+};
+
+/** JSON.stringify would turn a Response, a Map or private fields into {}, and NaN into null. @type {(key: string, value: any) => unknown} */
+function refuseLoss(_, value) {
+  const isInstance = value && typeof value === 'object' && ![undefined, 'Object'].includes(value.constructor?.name);
+  const isOpaque = value?.[Symbol.toStringTag] || (isInstance && !Array.isArray(value) && !Object.keys(value).length);
+  if (isOpaque || (typeof value === 'number' && !Number.isFinite(value))) throw new TypeError('not a JSON value');
+  return value;
+}
+
+/** The error is not reported, because it may quote the result. @type {<T>(convert: () => T) => T | undefined} */
+function unlessItThrows(convert) {
+  try {
+    return convert();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether this is a response of `fetch` with status 429 or 5xx, for which it does not throw. @type {(value: any) => value is Response} */
+const isErrorResponse = (value) => value?.[Symbol.toStringTag] === 'Response' && (value.status === 429 || value.status >= 500);
+
+module.exports = { AS_JSON, AS_TEXT, isErrorResponse, isInteger };

@@ -1,0 +1,64 @@
+'use strict';
+
+// Which errors of `once` a handler can catch and still commit.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { NotDone, Permanent } = require('lambda-inbox');
+const { deliver } = require('lambda-inbox/testing');
+const { cards } = require('./calls');
+const { shop } = require('./forms');
+const { inboxOn, insert, open, orders } = require('./opened');
+const { ignore } = require('./services');
+
+const failing = (error) => () => Promise.reject(error);
+const ageAttempts = () => shop.pool.query("UPDATE lambda_inbox.inbox_call SET started_at = now() - interval '1 h'");
+
+async function run(work, db = shop.pool) {
+  const inbox = inboxOn(db);
+  const once = (id, call = () => cards.charge(id), options) => inbox.once('notice', id, call, options);
+  const handler = inbox.handler(async (_, tx) => {
+    await work(once);
+    await tx.query(insert('row'));
+  });
+  return (await deliver(handler, orders('a')))[0];
+}
+
+test("the call's own error, NotDone, an invalid ID and an unknown outcome can be caught", async () => {
+  await run((once) =>
+    Promise.allSettled([once('a', failing(new Error('reset'))), once('b', failing(new NotDone())), once(' '), once('\0')]),
+  );
+  await ageAttempts();
+  await run((once) => assert.rejects(once('a'), Permanent));
+  assert.deepEqual(await shop.booked(), ['row', 'row']);
+});
+
+test('an attempt that may be running retries the message, whatever the handler makes of the error', async () => {
+  await run((once) => once('a', failing(new Error('reset'))));
+  for (const [onError, expected] of [
+    [ignore, /may be running/],
+    [failing(new Permanent('bad address')), /may be running/],
+    [failing(new Error('its own retry')), /its own retry/],
+  ]) {
+    const { outcome, reason } = await run((once) =>
+      once('a')
+        .catch(onError)
+        .then(() => once('fallback').catch(ignore)),
+    );
+    assert.equal(outcome, 'failed');
+    assert.match(reason, expected);
+  }
+  assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
+});
+
+test('a missing connection retries the message, unless the handler has retried the call itself', async (t) => {
+  assert.match((await run((once) => once('a').catch(ignore), (await open(t, 'pg', 1)).db)).reason, /needs a free connection/);
+  const { db } = await open(t, 'pg');
+  const withoutConnection = (once) => {
+    const { mock } = t.mock.method(db, 'connect', failing(new Error('too many clients')));
+    return once('a').catch(() => mock.restore());
+  };
+  assert.match((await run(withoutConnection, db)).reason, /too many clients/);
+  await run((once) => withoutConnection(once).then(() => once('a')), db);
+  assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['row']]);
+});

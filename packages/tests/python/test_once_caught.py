@@ -1,0 +1,64 @@
+"""Which errors of `once` a handler can catch and still commit."""
+
+from contextlib import suppress
+from functools import partial
+
+from python.calling import BOTH_KINDS, Calling, raising
+
+from lambda_inbox import NotDone, Permanent  # isort: skip
+
+
+async def best_effort(context, instead=None):
+    try:
+        await context.once()
+    except (RuntimeError, Permanent):
+        if instead:
+            raise instead from None
+    await context.write("row")
+
+
+class Caught(Calling):
+    def test_the_calls_own_error_not_done_an_invalid_id_and_an_unknown_outcome_can_be_caught(self):
+        async def work(context):
+            for id, error in ("1", OSError()), ("2", NotDone()), (" ", OSError()), ("\0", OSError()):
+                with self.assertRaises((OSError, RuntimeError)):
+                    await context.once(raising(error), id)
+
+        def test(name):
+            self.assert_ends(self.send(self.function(name, work)), "processed")
+            self.age_attempts()
+            self.assert_ends(self.send(self.function(name, best_effort)), "processed")
+            self.assertEqual((self.charges, self.effects()), ([], ["row"]))
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_an_attempt_that_may_be_running_retries_the_message_whatever_the_handler_makes_of_the_error(self):
+        def test(name):
+            self.run_call(name, "1", raising(OSError()))
+            for instead, reason in (None, "may be running"), (Permanent("bad address"), "may be running"), (OSError("its own"), "its own"):
+                self.assert_ends(self.send(self.function(name, partial(best_effort, instead=instead))), "failed", reason)
+            self.assertEqual(self.effects(), [])
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_no_fallback_is_called_for_a_postponed_call(self):
+        async def work(context):
+            await best_effort(context)
+            await context.once(id="fallback")
+
+        self.run_call("connect", "1", raising(OSError()))
+        self.assert_ends(self.send(self.function("connect", work)), "failed", "may be running")
+        self.assertEqual(self.charges, [])
+
+    def test_a_missing_connection_retries_the_message(self):
+        self.assert_ends(self.send(self.function(self.client("psycopg", size=1), best_effort)), "failed", "needs a spare connection")
+
+    def test_a_handler_may_retry_a_postponed_call_itself(self):
+        async def work(context):
+            with suppress(RuntimeError):
+                await context.once()
+            await context.once(check=raising(NotDone()), check_after_seconds=0)
+
+        self.run_call("connect", "1", raising(OSError()))
+        self.assert_ends(self.send(self.function("connect", work)), "processed")
+        self.assertEqual(self.charges, ["1"])
