@@ -55,7 +55,11 @@ function unlessItThrows(convert) {
   }
 }
 
-/** Whether this is a response of `fetch` with status 429 or 5xx, for which it does not throw. @type {(value: any) => value is Response} */
+/**
+ * Whether this is a response of `fetch` with status 429 or 5xx, for which it does not throw.
+ * @param {any} value
+ * @returns {value is Response}
+ */
 const isErrorResponse = (value) => value?.[Symbol.toStringTag] === 'Response' && (value.status === 429 || value.status >= 500);
 
 module.exports = { AS_JSON, AS_TEXT, isErrorResponse, isInteger };
