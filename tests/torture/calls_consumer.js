@@ -8,7 +8,7 @@ const { NotDone, createInbox } = require('lambda-inbox');
 const { Pool } = require('pg');
 
 const { CHECK, CHECK_AFTER_SECONDS, DATABASE_URL, PROVIDER_PORT, SERVICE, SETUP, WRITER } = process.env;
-const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key, charge)
+const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key, answers)
   VALUES ($1, $2, $3, $4, $5, $6, $7)`;
 
 const ignore = () => {};
@@ -17,13 +17,13 @@ const logger = { debug: ignore, info: ignore, warn: console.log, error: console.
 process.on('uncaughtExceptionMonitor', (error) => console.error(`panicked: ${error}`));
 
 /** Sends a request to the provider, whose protocol is described in src/calls/provider.rs. */
-async function ask(request) {
+async function ask(request, json) {
   const socket = connect(Number(PROVIDER_PORT), '127.0.0.1');
   socket.write(`${request}\n`);
   const answer = await text(socket);
   if (answer === '') throw new Error('the provider did not answer');
   if (answer === 'refused' || answer === 'none') throw new NotDone(answer);
-  return answer;
+  return json ? JSON.parse(answer) : answer;
 }
 
 const concurrency = SETUP.endsWith('two') ? 2 : 1;
@@ -31,20 +31,27 @@ const pool = new Pool({ connectionString: DATABASE_URL, max: concurrency + 1 });
 pool.on('error', ignore).on('connect', (client) => client.on('error', ignore));
 const inbox = createInbox(SERVICE, pool, { concurrency, strict: true, logger });
 
+function callOnce(name, number, { json }) {
+  const since = Date.now();
+  return inbox.once(name, number, () => ask(`make ${name} ${number} ${since}`, json), {
+    check: CHECK ? () => ask(`find ${name} ${number}`, json) : undefined,
+    checkAfterSeconds: Number(CHECK_AFTER_SECONDS),
+    json,
+  });
+}
+
 exports.handler = inbox.handler(async (message, tx) => {
   const { number, account, amount, trouble } = JSON.parse(message.text);
-  const since = Date.now();
-  const chargeId = await inbox.once('charge', number, () => ask(`charge ${number} ${since}`), {
-    check: CHECK ? () => ask(`find ${number}`) : undefined,
-    checkAfterSeconds: Number(CHECK_AFTER_SECONDS),
-  });
+  const charge = await callOnce('charge', number, { json: false });
+  const [invoice, receipt] = await Promise.all(['invoice', 'receipt'].map((name) => callOnce(name, number, { json: true })));
+  const answers = JSON.stringify({ charge, invoice, receipt });
   try {
-    await tx.query(INSERT, [SERVICE, WRITER, number, account, amount, message.key.id, chargeId]);
+    await tx.query(INSERT, [SERVICE, WRITER, number, account, amount, message.key.id, answers]);
   } catch (error) {
     if (error.code === '40P01') console.error('handler-deadlocks');
     throw error;
   }
-  if (trouble && message.receiveCount === 1) {
+  if (trouble && message.receiveCount <= 3) {
     console.error(trouble);
     throw new Error('the handler failed after its call');
   }

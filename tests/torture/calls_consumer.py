@@ -1,4 +1,4 @@
-"""The twin of calls_consumer.rs for Python, with psycopg. Two concurrent messages use asyncio."""
+"""The twin of calls_consumer.rs for Python, with psycopg. Concurrent messages and calls use asyncio."""
 
 import asyncio
 import json
@@ -21,7 +21,8 @@ SERVICE = os.environ["SERVICE"]
 PROVIDER = ("127.0.0.1", int(os.environ["PROVIDER_PORT"]))
 HAS_CHECK = "CHECK" in os.environ
 CHECK_AFTER_SECONDS = int(os.environ["CHECK_AFTER_SECONDS"])
-INSERT = """INSERT INTO entry (service, writer, number, account, amount, key, charge)
+CALLS = ("charge", "invoice", "receipt")
+INSERT = """INSERT INTO entry (service, writer, number, account, amount, key, answers)
     VALUES (%s, %s, %s, %s, %s, %s, %s)"""
 
 
@@ -36,64 +37,68 @@ logging.basicConfig(stream=sys.stdout, format=f"{SERVICE}: %(message)s")
 sys.excepthook = report_crash
 
 
-def parse_answer(answer: bytes) -> str:
+def parse_answer(answer: bytes, is_json: bool) -> Any:
     """The provider's protocol is described in src/calls/provider.rs."""
     if not answer:
         raise ConnectionError("the provider did not answer")
     if answer in (b"refused", b"none"):
         raise NotDone(answer.decode())
-    return answer.decode()
+    return json.loads(answer) if is_json else answer.decode()
 
 
-def ask(request: str) -> str:
+def ask(request: str, is_json: bool) -> Any:
     with socket.create_connection(PROVIDER) as connection, connection.makefile("rb") as reader:
         connection.sendall(f"{request}\n".encode())
-        return parse_answer(reader.read())
+        return parse_answer(reader.read(), is_json)
 
 
-async def ask_async(request: str) -> str:
+async def ask_async(request: str, is_json: bool) -> Any:
     reader, writer = await asyncio.open_connection(*PROVIDER)
     try:
         writer.write(f"{request}\n".encode())
-        return parse_answer(await reader.read())
+        return parse_answer(await reader.read(), is_json)
     finally:
         writer.close()
 
 
-def charge_once(message: Message, send: Any) -> Any:
+def call_once(name: str, message: Message, send: Any) -> Any:
     number = json.loads(message.text)["number"]
     since = int(time.time() * 1000)
+    is_json = name != "charge"
     return inbox.once(
-        "charge",
+        name,
         number,
-        lambda: send(f"charge {number} {since}"),
-        check=(lambda: send(f"find {number}")) if HAS_CHECK else None,
+        lambda: send(f"make {name} {number} {since}", is_json),
+        json=is_json,
+        check=(lambda: send(f"find {name} {number}", is_json)) if HAS_CHECK else None,
         check_after_seconds=CHECK_AFTER_SECONDS,
     )
 
 
 @contextmanager
-def entry_of(message: Message, charge_id: str) -> Iterator[list[object]]:
+def entry_of(message: Message, answers: list[Any]) -> Iterator[list[object]]:
     """Yields the row to insert, and then reports a deadlock or fails if the message says so."""
     payment = json.loads(message.text)
     columns = [payment["number"], payment["account"], payment["amount"]]
     try:
-        yield [SERVICE, os.environ["WRITER"], *columns, message.key.id, charge_id]
+        yield [SERVICE, os.environ["WRITER"], *columns, message.key.id, json.dumps(dict(zip(CALLS, answers)))]
     except psycopg.errors.DeadlockDetected:
         print("handler-deadlocks", file=sys.stderr)
         raise
-    if payment["trouble"] and message.receive_count == 1:
+    if payment["trouble"] and message.receive_count <= 3:
         print(payment["trouble"], file=sys.stderr)
         raise RuntimeError("the handler failed after its call")
 
 
 def pay(message: Message, tx: psycopg.Connection) -> None:
-    with entry_of(message, charge_once(message, ask)) as row:
+    with entry_of(message, [call_once(name, message, ask) for name in CALLS]) as row:
         tx.execute(INSERT, row)
 
 
 async def pay_async(message: Message, tx: psycopg.AsyncConnection) -> None:
-    with entry_of(message, await charge_once(message, ask_async)) as row:
+    charge = await call_once("charge", message, ask_async)
+    documents = await asyncio.gather(*(call_once(name, message, ask_async) for name in CALLS[1:]))
+    with entry_of(message, [charge, *documents]) as row:
         await tx.execute(INSERT, row)
 
 

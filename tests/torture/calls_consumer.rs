@@ -1,14 +1,16 @@
-//! The consumer of `calls`. It charges a card with `once`, and stores the charge's ID in the ledger.
+//! The consumer of `calls`. It charges a card, then requests an invoice and a receipt concurrently,
+//! and writes the three answers to the ledger.
 
 use lambda_inbox::sqlx::{self, PgConnection};
-use lambda_inbox::{BoxError, CallError, HandlerError, Inbox, Message, once};
+use lambda_inbox::{BoxError, CallError, HandlerError, Inbox, Message, once, once_json};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use std::env::var;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-const INSERT: &str = "INSERT INTO entry (service, writer, number, account, amount, key, charge) \
+const INSERT: &str = "INSERT INTO entry (service, writer, number, account, amount, key, answers) \
                       VALUES ($1, $2, $3, $4, $5, $6, $7)";
 
 #[derive(Deserialize)]
@@ -33,16 +35,46 @@ async fn ask(request: String) -> Result<String, CallError> {
     }
 }
 
+async fn ask_json(request: String) -> Result<Value, CallError> {
+    Ok(serde_json::from_str(&ask(request).await?)?)
+}
+
+async fn charge(number: i64, delay: Duration) -> Result<String, HandlerError> {
+    let since = UNIX_EPOCH.elapsed()?.as_millis();
+    let mut call = once(
+        "charge",
+        number,
+        ask(format!("make charge {number} {since}")),
+    );
+    if var("CHECK").is_ok() {
+        call = call.check(ask(format!("find charge {number}")));
+    }
+    Ok(call.check_after(delay).await?)
+}
+
+async fn document(name: &str, number: i64, delay: Duration) -> Result<Value, HandlerError> {
+    let since = UNIX_EPOCH.elapsed()?.as_millis();
+    let mut call = once_json(
+        name,
+        number,
+        ask_json(format!("make {name} {number} {since}")),
+    );
+    if var("CHECK").is_ok() {
+        call = call.check(ask_json(format!("find {name} {number}")));
+    }
+    Ok(call.check_after(delay).await?)
+}
+
 async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), HandlerError> {
     let payment = &message.body;
     let number = payment.number;
-    let since = UNIX_EPOCH.elapsed()?.as_millis();
-    let mut charge = once("charge", number, ask(format!("charge {number} {since}")))
-        .check_after(Duration::from_secs(var("CHECK_AFTER_SECONDS")?.parse()?));
-    if var("CHECK").is_ok() {
-        charge = charge.check(ask(format!("find {number}")));
-    }
-    let charge_id = charge.await?;
+    let delay = Duration::from_secs(var("CHECK_AFTER_SECONDS")?.parse()?);
+    let charge = charge(number, delay).await?;
+    let (invoice, receipt) = tokio::join!(
+        document("invoice", number, delay),
+        document("receipt", number, delay)
+    );
+    let answers = json!({"charge": charge, "invoice": invoice?, "receipt": receipt?});
     let inserted = sqlx::query(INSERT)
         .bind(var("SERVICE")?)
         .bind(var("WRITER")?)
@@ -50,7 +82,7 @@ async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), 
         .bind(payment.account)
         .bind(payment.amount)
         .bind(message.key().id())
-        .bind(charge_id)
+        .bind(answers.to_string())
         .execute(conn)
         .await;
     // The torture counts the lines on standard error.
@@ -60,7 +92,7 @@ async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), 
         eprintln!("handler-deadlocks");
     }
     inserted?;
-    if let (Some(trouble), 1) = (&payment.trouble, message.receive_count().get()) {
+    if let (Some(trouble), 1..=3) = (&payment.trouble, message.receive_count().get()) {
         eprintln!("{trouble}");
         return Err("the handler failed after its call".into());
     }

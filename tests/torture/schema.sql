@@ -7,8 +7,8 @@ CREATE TABLE entry (
     amount   bigint NOT NULL,
     key      text   COLLATE "C" NOT NULL,
     writer   text   NOT NULL,
-    -- The provider's ID, if the handler has charged a card.
-    charge   text
+    -- What the handler's calls returned, as a JSON object with their names as keys.
+    answers  text
 );
 CREATE INDEX ON entry (number);
 

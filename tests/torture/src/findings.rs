@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rule {
     Lost,
+    LostCall,
     Uncommitted,
     Doubled,
     Keys,
     Overlap,
     Repeats,
+    NeedsPerson,
     OutOfOrder,
     Balance,
     GivenUp,

@@ -138,7 +138,7 @@ enum Form {
     Releases,
     /// A synchronous standby takes over, and the name of the writer leads to a reader for a while: 10,000 messages and three failovers
     Failover,
-    /// Handlers charge a card with `once`, at a provider without idempotency keys: 2,000 messages
+    /// Handlers make three calls with `once`, to a provider without idempotency keys: 2,000 messages
     Calls,
 }
 
@@ -149,7 +149,9 @@ impl Form {
             Plant::IgnoresCancellations | Plant::WritesOutside | Plant::Calm => {
                 self == Self::Dynamodb
             }
-            _ if matches!(self, Self::Releases | Self::Calls) => false,
+            Plant::AltersResults => self == Self::Calls,
+            _ if self == Self::Calls => matches!(plant, Plant::Loss | Plant::Repeats),
+            _ if self == Self::Releases => false,
             _ if self == Self::Failover => plant == Plant::Loss,
             Plant::Loss | Plant::Doubling | Plant::Disorder => self != Self::Time,
             Plant::Unsent | Plant::Leak => {
@@ -282,6 +284,7 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
                 language: options.language,
                 messages: options.messages.unwrap_or(2000),
                 has_check: !options.no_check,
+                plant: options.plant,
                 failovers: options.rounds.unwrap_or(0).try_into()?,
             };
             Ok(Box::pin(calls.run()).await?.report().is_none())

@@ -1,11 +1,12 @@
-//! Handlers charge a card with `once` under faults. Each payment must get one charge and one entry.
+//! Handlers make three calls with `once` under faults. No call may be repeated or lose its answer.
 
+mod judge;
 mod provider;
 mod resolver;
 
 use crate::case::{missing, print_faults};
 use crate::failover::{self, Servers};
-use crate::faults::{Fault, Faults};
+use crate::faults::{Fault, Faults, Plant};
 use crate::findings::{Findings, Rule};
 use crate::name::name;
 use crate::time::trial::RECEIVES;
@@ -14,17 +15,19 @@ use crate::world::language::Language;
 use crate::world::producer::Producer;
 use crate::world::queues::Queues;
 use crate::world::service::{SERVICES, Service};
-use crate::world::{PATIENCE, Tasks, World, nap, operator, program};
+use crate::world::{PATIENCE, Tasks, World, operator, program};
 use crate::{lanes, verdict};
 use anyhow::{Result, ensure};
 use lambda_inbox_model::Event;
-use provider::{Books, CHECK_AFTER, Provider};
+use provider::{CHECK_AFTER, Provider};
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 
 const PER_SECOND_MAX: u32 = 50;
+const EXTRA_BACKLOG_MAX: usize = 100;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const FUNCTIONS_PER_SERVICE: usize = 3;
 /// One in this many invocations is killed.
 const KILL_ODDS: u32 = 10;
@@ -36,6 +39,7 @@ pub(crate) struct Calls {
     /// Whether the handlers pass a `check`. Without one, an operator resolves the unknown outcomes.
     pub(crate) has_check: bool,
     pub(crate) failovers: u32,
+    pub(crate) plant: Option<Plant>,
 }
 
 impl Calls {
@@ -47,10 +51,14 @@ impl Calls {
             self.failovers
         );
         let faults = Faults::new(self.seed, &self.faults());
-        let (world, mut tasks) = World::start(faults, None, self.language).await?;
+        let (world, mut tasks) = World::start(faults, self.plant, self.language).await?;
         *world.queues() = Queues::new(self.seed, RECEIVES)?;
         let deadlock = sqlx::raw_sql(include_str!("deadlock.sql"));
         deadlock.execute(&world.database).await?;
+        if self.plant == Some(Plant::AltersResults) {
+            let defect = sqlx::raw_sql(include_str!("alter_results.sql"));
+            defect.execute(&world.database).await?;
+        }
         sqlx::raw_sql("CHECKPOINT").execute(&world.database).await?;
         let mut servers = match self.failovers {
             0 => None,
@@ -70,11 +78,11 @@ impl Calls {
         let never_struck = missing(&world, &self.faults())?;
         print_faults(&world);
         let mut findings = verdict::after(&world, tasks, ran, true).await?;
+        let has_kept_logs = !findings.0.is_empty();
         if let Some(fault) = never_struck {
             findings.add(Rule::NeverStruck, name(fault));
         }
-        let has_kept_logs = !findings.0.is_empty();
-        judge(&world, &provider.books(), &mut findings).await?;
+        judge::judge(&world, &provider.books(), self.has_check, &mut findings).await?;
         if !has_kept_logs && !findings.0.is_empty() {
             println!("  the logs are in {}", world.keep_logs()?.display());
         }
@@ -150,16 +158,13 @@ impl Calls {
         }
         let all_sent = Instant::now();
         while missing(world, &self.faults())?.is_some() && all_sent.elapsed() < PATIENCE {
-            producer.burst(world).await?;
+            // A longer backlog would only prolong the run after the last fault has struck.
+            if undelivered_count(world) < EXTRA_BACKLOG_MAX {
+                producer.burst(world).await?;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        until_none("messages were never delivered", || {
-            let queues = world.queues();
-            let messages = queues.pairs.values().flat_map(|pair| pair.live.in_queue());
-            messages
-                .filter(|message| message.receive_count() == 0)
-                .count()
-        })
-        .await?;
+        until_none("messages were never delivered", || undelivered_count(world)).await?;
         world.faults.switch(false);
         Ok(())
     }
@@ -196,7 +201,7 @@ async fn until_none(what: &str, count: impl Fn() -> usize) -> Result<()> {
             left if left < lowest => (lowest, last_progress) = (left, Instant::now()),
             left => ensure!(last_progress.elapsed() < PATIENCE, "{left} {what}"),
         }
-        nap().await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -206,41 +211,19 @@ async fn keep_resolving(world: Arc<World>, provider: Arc<Provider>) -> Result<()
     }
 }
 
+/// Counts payments instead of their copies, because duplicates keep arriving until the faults end.
+fn undelivered_count(world: &World) -> usize {
+    let queues = world.queues();
+    let delivered = queues
+        .history
+        .iter()
+        .filter(|(_, event)| *event == Event::Delivered);
+    queues.sent.len() - delivered.map(|(key, _)| key).collect::<HashSet<_>>().len()
+}
+
 fn dead_lettered_count(world: &World) -> usize {
     let queues = world.queues();
     let events = queues.history.iter();
     let letters = events.filter(|(_, event)| *event == Event::DeadLettered);
     letters.map(|(key, _)| key).collect::<HashSet<_>>().len()
-}
-
-/// Compares the provider's books with the ledger, which the usual verdict has compared with the messages.
-async fn judge(world: &World, books: &Books, findings: &mut Findings) -> Result<()> {
-    for (number, charges) in &books.charges {
-        if charges.len() > 1 {
-            let example = format!("payment {number} was charged {} times", charges.len());
-            findings.add(Rule::Repeats, example);
-        }
-    }
-    let entries = sqlx::query_as::<_, (i64, String)>("SELECT number, charge FROM entry");
-    for (number, id) in entries.fetch_all(&world.database).await? {
-        let mut charges = books.charges.get(&number).into_iter().flatten();
-        if !charges.any(|charge| charge.id == id) {
-            let example = format!("payment {number} has the charge {id:?}, which was never made");
-            findings.add(Rule::Lost, example);
-        }
-    }
-    let charged = books.searches_with_charge;
-    let not_charged = books.searches_without_charge;
-    println!(
-        "  {} charges for {} payments",
-        books.charges.values().map(Vec::len).sum::<usize>(),
-        books.charges.len()
-    );
-    println!(
-        "  searches for unknown outcomes: {charged} found a charge, and {not_charged} did not"
-    );
-    if charged == 0 || not_charged == 0 {
-        findings.add(Rule::NeverStruck, "an unknown outcome of each kind");
-    }
-    Ok(())
 }

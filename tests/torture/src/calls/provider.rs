@@ -1,13 +1,14 @@
 //! A card provider without idempotency keys, which keeps its own books.
 //!
-//! Each connection carries one line in each direction. `charge NUMBER SINCE` gets the new charge's
-//! ID or `refused`, and `find NUMBER` gets a charge's ID or `none`. A lost answer is an empty one.
+//! Each connection carries one line in each direction. `make NAME NUMBER SINCE` gets the call's answer
+//! or `refused`, and `find NAME NUMBER` gets the same answer or `none`. A lost answer is an empty one.
 
-use crate::faults::Fault;
+use crate::faults::{Fault, Plant};
 use crate::lock::lock;
 use crate::world::{World, nap};
 use anyhow::{Result, bail};
-use std::collections::BTreeMap;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -15,29 +16,44 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+/// The calls of each payment. The answer to a charge is its ID as text, and the others are JSON.
+pub(super) const CALLS: [&str; 3] = ["charge", "invoice", "receipt"];
+const ANSWER_BYTES_MAX: usize = 50_000;
 /// The consumers' delay before a check. It must exceed `REQUEST_AGE_MAX` plus `SEARCH_LAG`.
 pub(super) const CHECK_AFTER: Duration = Duration::from_secs(4);
 /// A client's timeout cannot stop a frozen process from sending late, so the provider refuses old
 /// requests. Their age counts from `SINCE`, the time in milliseconds before `once` was called.
 const REQUEST_AGE_MAX: Duration = Duration::from_secs(2);
 const SEARCH_LAG: Duration = Duration::from_millis(1500);
-/// Each request waits for up to this long before and after its charge, so that kills interrupt calls.
+/// Each request waits for up to this long before and after its action, so that kills interrupt calls.
 const LATENCY_MAX: Duration = Duration::from_millis(15);
 /// How long a call waits for a second delivery of its message.
 const OVERLAP_WAIT: Duration = Duration::from_secs(1);
 
+/// A payment's number and one of [`CALLS`].
+pub(super) type Call = (i64, String);
+
 #[derive(Clone)]
-pub(super) struct Charge {
-    pub(super) id: String,
+pub(super) struct Action {
+    pub(super) answer: String,
     made_at: SystemTime,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Books {
-    /// The charges of each payment, by its number.
-    pub(super) charges: BTreeMap<i64, Vec<Charge>>,
-    pub(super) searches_with_charge: u64,
-    pub(super) searches_without_charge: u64,
+    pub(super) actions: BTreeMap<Call, Vec<Action>>,
+    pub(super) resolved_by_operator: BTreeSet<Call>,
+    pub(super) successful_searches: u64,
+    pub(super) empty_searches: u64,
+}
+
+/// Returns the value of an answer or a stored result, or null for invalid JSON. Values are compared
+/// instead of text, because each language formats JSON differently.
+pub(super) fn decode(name: &str, text: &str) -> Value {
+    match name {
+        "charge" => text.into(),
+        _ => serde_json::from_str(text).unwrap_or_default(),
+    }
 }
 
 pub(super) struct Provider {
@@ -65,71 +81,101 @@ impl Provider {
         }
     }
 
-    /// Returns the ID of a payment's charge, unless that is too new for the search.
-    pub(super) fn find(&self, number: i64) -> Option<String> {
+    pub(super) fn find_for_operator(&self, call: &Call) -> Option<String> {
+        lock(&self.books).resolved_by_operator.insert(call.clone());
+        self.find(call)
+    }
+
+    /// Returns a call's answer, unless that is too new for the search.
+    fn find(&self, call: &Call) -> Option<String> {
+        let is_missed = self.world.plant == Some(Plant::Repeats) && call.1 == "receipt";
         let mut books = lock(&self.books);
-        let charge = books.charges.get(&number).and_then(|all| all.first());
-        let id = charge
-            .filter(|charge| charge.made_at + SEARCH_LAG <= SystemTime::now())
-            .map(|charge| charge.id.clone());
-        match id {
-            Some(_) => books.searches_with_charge += 1,
-            None => books.searches_without_charge += 1,
+        let action = books.actions.get(call).and_then(|all| all.first());
+        let answer = action
+            .filter(|action| !is_missed && action.made_at + SEARCH_LAG <= SystemTime::now())
+            .map(|action| action.answer.clone());
+        match answer {
+            Some(_) => books.successful_searches += 1,
+            None => books.empty_searches += 1,
         }
-        id
+        answer
     }
 
     async fn respond(self: Arc<Self>, mut stream: TcpStream) -> Result<()> {
         let mut request = String::new();
         BufReader::new(&mut stream).read_line(&mut request).await?;
         let answer = match request.split_whitespace().collect::<Vec<_>>()[..] {
-            ["charge", number, since] => {
+            ["make", name, number, since] => {
                 let since = UNIX_EPOCH + Duration::from_millis(since.parse()?);
-                self.charge_with_faults(number.parse()?, since).await
+                self.act_with_faults(&(number.parse()?, name.into()), since)
+                    .await
             }
-            ["find", _] if self.world.faults.strikes(Fault::SearchFails, 10) => String::new(),
-            ["find", number] => self.find(number.parse()?).unwrap_or("none".into()),
+            ["find", ..] if self.world.faults.strikes(Fault::SearchFails, 10) => String::new(),
+            ["find", name, number] => self
+                .find(&(number.parse()?, name.into()))
+                .unwrap_or("none".into()),
             _ => bail!("unknown request"),
         };
         Ok(stream.write_all(answer.as_bytes()).await?)
     }
 
-    async fn charge_with_faults(&self, number: i64, since: SystemTime) -> String {
+    async fn act_with_faults(&self, call: &Call, since: SystemTime) -> String {
         let faults = &self.world.faults;
-        if faults.strikes(Fault::CallRefused, 25) {
+        if faults.strikes(Fault::CallRefused, 50) {
             return "refused".into();
         }
-        if faults.strikes(Fault::CallLost, 60) {
+        if faults.strikes(Fault::CallLost, 120) {
             return String::new();
         }
         sleep(faults.up_to(LATENCY_MAX)).await;
-        let Some(id) = self.charge(number, since) else {
+        let Some(answer) = self.act(call, since) else {
             return "refused".into();
         };
         sleep(faults.up_to(LATENCY_MAX)).await;
-        if faults.rolls(Fault::Overlap, 30) {
-            faults.count(Fault::Overlap, self.overlap(number).await.into());
+        if faults.rolls(Fault::Overlap, 90) {
+            faults.count(Fault::Overlap, self.overlap(call.0).await.into());
         }
-        match faults.strikes(Fault::CallAnswerLost, 40) {
+        match faults.strikes(Fault::CallAnswerLost, 80) {
             true => String::new(),
-            false => id,
+            false => answer,
         }
     }
 
-    fn charge(&self, number: i64, since: SystemTime) -> Option<String> {
-        // The clock is read under the lock, so that no search runs between the test and the charge.
+    fn act(&self, call: &Call, since: SystemTime) -> Option<String> {
+        let answer = self.new_answer(call);
+        // The clock is read under the lock, so that no search runs between the test and the action.
         let mut books = lock(&self.books);
         let made_at = SystemTime::now();
         if made_at > since + REQUEST_AGE_MAX {
             return None;
         }
-        let charges = books.charges.entry(number).or_default();
-        let id = format!("ch-{number}-{}", charges.len() + 1);
-        charges.push(Charge {
-            id: id.clone(),
+        let actions = books.actions.entry(call.clone()).or_default();
+        actions.push(Action {
+            answer: answer.clone(),
             made_at,
         });
-        Some(id)
+        Some(answer)
+    }
+
+    /// A quarter of the JSON answers can be long. The others are on either side of 512 bytes, above
+    /// which a result is sent to Postgres differently.
+    fn new_answer(&self, (number, name): &Call) -> String {
+        let faults = &self.world.faults;
+        let id = format!("{name}-{number}-{}", faults.below(1_000_000));
+        if name == "charge" {
+            return id;
+        }
+        let size = match faults.below(16) {
+            0 => ANSWER_BYTES_MAX,
+            1..=3 => faults.below(ANSWER_BYTES_MAX),
+            _ => faults.below(1024),
+        };
+        let line = format!("{id}: 'thé' \"5 €\" \\ 😀\n");
+        let mut answer = json!({"id": id, "details": [number, 0.5, true, null, {}], "text": ""});
+        let room = size.saturating_sub(answer.to_string().len());
+        let line_size = json!(line).to_string().len() - r#""""#.len();
+        answer["text"] = line.repeat(room / line_size).into();
+        answer.to_string()
     }
 
     /// Makes a message visible during its call, and returns whether a second function received it.

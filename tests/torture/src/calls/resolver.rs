@@ -13,6 +13,7 @@ struct Listing {
 
 #[derive(Deserialize)]
 struct UnknownCall {
+    name: String,
     id: String,
     attempt: String,
     running_until: Option<String>,
@@ -25,10 +26,13 @@ pub(super) async fn resolve_all(world: &World, provider: &Provider) -> Result<()
     let json = inboxctl_calls(world, &["--json", "--limit", "10000"]).await?;
     let mut calls = serde_json::from_slice::<Listing>(&json)?.calls;
     calls.retain(|call| call.running_until.is_none());
-    for UnknownCall { id, attempt, .. } in &calls {
-        let charge = provider.find(id.parse()?);
-        let arguments: &[&str] = match &charge {
-            Some(charge) => &["done", attempt, "--result", charge, "--yes"],
+    for UnknownCall {
+        name, id, attempt, ..
+    } in &calls
+    {
+        let answer = provider.find_for_operator(&(id.parse()?, name.clone()));
+        let arguments: &[&str] = match &answer {
+            Some(answer) => &["done", attempt, "--result", answer, "--yes"],
             None => &["not-done", attempt, "--yes"],
         };
         // The command refuses an attempt whose handler has stored a late outcome in the meantime.

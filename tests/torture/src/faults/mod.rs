@@ -151,8 +151,10 @@ pub(crate) enum Plant {
     Leak,
     /// Two functions do not see each other's claims (for Redis)
     Overlap,
-    /// Handlers fail after their effect, which repeats more than the kills explain (for Redis and `time`)
+    /// Handlers fail after their effect, which repeats more than the kills explain (for Redis and `time`); in `calls`, the provider's search misses receipts
     Repeats,
+    /// Long results lose one character when they are stored (for `calls`)
+    AltersResults,
     /// One failed message fails its whole batch, and records are parked without patience (for `time`)
     GoodLetters,
     /// A function fails each invocation after it has met a hanging handler (for `time`)
