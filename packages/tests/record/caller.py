@@ -1,0 +1,23 @@
+"""The twin of caller.js. PYTHONPATH selects the package."""
+
+import json
+import os
+import sys
+
+import psycopg
+from lambda_inbox import create_inbox
+from lambda_inbox.testing import deliver
+
+inbox = create_inbox("payments", lambda: psycopg.connect(os.environ["DATABASE_URL"]))
+received = {}
+
+
+@inbox.handler
+def handler(message, _):
+    body = message.body
+    received["value"] = inbox.once("report", body["id"], lambda: body["answer"], **body["options"])
+
+
+for line in sys.stdin:
+    [result] = deliver(handler, json.loads(line))
+    print(json.dumps({"delivered": result.outcome, "reason": result.reason, **received}), flush=True)
