@@ -132,7 +132,7 @@ async fn a_resolved_call_leaves_a_line_in_the_log_but_not_its_result() {
     let attempt = &list["calls"]["calls"][0]["attempt"];
     let done = |result: &str| json!({"calls": {"resolve": {"done": {"attempt": attempt, "result": result}}}});
 
-    error(function.invoke(&done(&"ch_secret".repeat(60))).await);
+    error(function.invoke(&done(&"ch_secret".repeat(30_000))).await);
     error(function.invoke(&done("ch_secret\0")).await);
     let resolved = answer(function.invoke(&done("ch_secret")).await);
     assert_eq!(resolved["calls"]["calls"][0]["id"], "order-7");
@@ -149,7 +149,7 @@ async fn a_resolved_call_leaves_a_line_in_the_log_but_not_its_result() {
     );
     let log = lines.all().join("\n");
     assert!(
-        log.contains("512 bytes") && !log.contains("ch_secret"),
+        log.contains("256 KiB") && !log.contains("ch_secret"),
         "{log}"
     );
 }
