@@ -244,12 +244,9 @@ fn inspect_advice(error: &sqlx::Error) -> &'static str {
 /// Introduces the error of a `calls` query. The SQL functions' own refusals already name their fix.
 fn calls_advice(error: &sqlx::Error) -> &'static str {
     match sqlstate(error).as_deref() {
-        Some("42883") if error.to_string().contains("replace_result") => {
-            "nothing was changed: no selected call with an unknown outcome has this attempt; to \
-             supply a result or --replace one, first migrate to schema version 27"
-        }
         Some("42883" | "3F000") => {
-            "calls need schema version 26, so run the migrate function, or `inboxctl migrate`"
+            "calls need schema version 26, and to change a call that is already done you must \
+             migrate to schema version 27, so run the migrate function, or `inboxctl migrate`"
         }
         Some("22P02") => "pass the UUID in the ATTEMPT column of `inboxctl calls`",
         Some("22023") => {

@@ -125,7 +125,7 @@ BEGIN
     ELSIF (octet_length(convert_to(new_result, 'UTF8')) BETWEEN 1 AND 256 * 1024) IS NOT TRUE THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the new result must not be empty, and can have at most 256 KiB';
     END IF;
-    -- The runbook for renaming a consumer copies its calls, so several rows can have the same attempt.
+    -- No constraint makes an attempt unique, so a copied call can have several rows.
     FOR stored IN SELECT * FROM lambda_inbox.inbox_call AS c
         WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
     LOOP
