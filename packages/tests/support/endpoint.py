@@ -8,8 +8,6 @@ from contextlib import suppress
 from socketserver import ThreadingTCPServer
 from urllib.parse import urlsplit
 
-from support.ports import free_port
-
 from . import SERVER
 
 MESSAGES = {"28P01": "password authentication failed", "57P03": "the database system is starting up"}
@@ -21,7 +19,7 @@ class Endpoint(ThreadingTCPServer):
     daemon_threads = True
 
     def __init__(self, test):
-        super().__init__(("127.0.0.1", free_port()), None)
+        super().__init__(("127.0.0.1", 0), None)
         self.port, self.refusals = self.server_address[1], []
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
         test.addCleanup(self.server_close)

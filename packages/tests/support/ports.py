@@ -6,11 +6,25 @@ _used_ports = set()
 
 
 def reserve_port():
-    """A socket that holds a free port and refuses connections."""
-    reservation = socket.socket()
-    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reservation.bind(("127.0.0.1", 0))
-    return reservation
+    """A socket that refuses connections, on a free port that this process has not used before.
+
+    A consumer keeps one handler and pool for each URL, so a test that got an earlier test's port would inherit their state."""
+    while True:
+        reservation = socket.socket()
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port = reservation.getsockname()[1]
+        if port not in _used_ports:
+            _used_ports.add(port)
+            return reservation
+        reservation.close()
+
+
+def listen():
+    """A socket for a relay in this process. Binding a released port again could fail while another thread forks."""
+    listener = reserve_port()
+    listener.listen()
+    return listener
 
 
 def release_port(reservation):
@@ -25,11 +39,4 @@ def release_port(reservation):
 
 
 def free_port():
-    """A port that this process has not used before.
-
-    A consumer keeps one handler and pool for each URL, so a test that got an earlier test's port would inherit their state."""
-    while True:
-        port = release_port(reserve_port())
-        if port not in _used_ports:
-            _used_ports.add(port)
-            return port
+    return release_port(reserve_port())

@@ -11,14 +11,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
 
 from support import Consumer, Database, PgBouncer, emulator, record
-from support.ports import free_port
 
 
 class Gateway(ThreadingHTTPServer):
     """Passes requests on to the emulator, and keeps those for SQS. With a `fault` it hangs, or answers with that status and code."""
 
     def __init__(self):
-        super().__init__(("127.0.0.1", free_port()), Forwarding)
+        super().__init__(("127.0.0.1", 0), Forwarding)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.emulator = urlsplit(emulator.endpoint()).netloc
         self.requests = []

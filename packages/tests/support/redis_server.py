@@ -10,7 +10,7 @@ from contextlib import suppress
 import redis
 
 from support import find_program
-from support.ports import free_port
+from support.ports import free_port, listen
 from support.waiting import wait_until
 
 
@@ -52,7 +52,7 @@ class Proxy:
 
     def __init__(self, server, decide):
         self.server, self.decide, self.scripts, self.pipelines = server, decide, 0, 0
-        self.listener = socket.create_server(("127.0.0.1", free_port()))
+        self.listener = listen()
         self.url = f"redis://127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
 

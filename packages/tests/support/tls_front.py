@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from support.ports import free_port
+from support.ports import listen
 
 # It is a short spelling of 127.0.0.1. The packages do not know it, so they treat the server as a remote one.
 REMOTE = "127.1"
@@ -40,7 +40,7 @@ class TlsFront:
             self._openssl("x509", "-req", "-in", "server.csr", "-signkey", "server.key", "-days", "0", "-out", "server.pem")
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.load_cert_chain(Path(self.folder.name, "server.pem"), Path(self.folder.name, "server.key"))
-        self.listener = socket.create_server(("127.0.0.1", free_port()))
+        self.listener = listen()
         self.port = self.listener.getsockname()[1]
         # If this is a list, we ask for the password in the clear, as RDS does for a token. We add it there, and refuse it.
         self.passwords = None

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from support import record
-from support.ports import free_port
 
 VISIBILITY_TIMEOUT = 190
 BATCH_SIZE = 10
@@ -75,7 +74,7 @@ class Endpoint(ThreadingHTTPServer):
     """Passes the requests of an SQS client to its current `queue`."""
 
     def __init__(self):
-        super().__init__(("127.0.0.1", free_port()), RequestHandler)
+        super().__init__(("127.0.0.1", 0), RequestHandler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.queue = None
         threading.Thread(target=self.serve_forever, daemon=True).start()

@@ -6,7 +6,7 @@ import threading
 from contextlib import suppress
 from urllib.parse import urlsplit
 
-from support.ports import free_port
+from support.ports import listen
 
 CANCEL_REQUEST = (80877102).to_bytes(4, "big")
 READY = b"Z\0\0\0\5"
@@ -40,7 +40,7 @@ def abort_transaction(server):
 class Wire:
     def __init__(self, url):
         self.server = urlsplit(url)
-        self.listener = socket.create_server(("127.0.0.1", free_port()))
+        self.listener = listen()
         login = self.server.netloc.rpartition("@")[0]
         self.url = self.server._replace(netloc=f"{login}@127.0.0.1:{self.listener.getsockname()[1]}").geturl()
         # What a client has sent before each answer.
