@@ -30,7 +30,7 @@ def table_rows(text: str) -> list[list[str]]:
 def typescript_members(interface: str) -> set[str]:
     source = "".join(read("packages/node/index.d.ts", "packages/node/types/*.d.ts"))
     ((header, body),) = re.findall(rf"(?ms)^export interface {interface}\b(.*?)\{{$(.*?)^\}}", source)
-    bases = re.findall(r"\w+", header.partition(" extends ")[2])
+    bases = re.findall(r"\b(?!Omit\b)[A-Z]\w+", re.sub(r"^<.*?\w>", "", header).partition(" extends ")[2])
     members = set(re.findall(r"(?m)^  (?:readonly )?(\w+)\??[:(<]", body))
     return members.union(*map(typescript_members, bases))
 
@@ -98,7 +98,7 @@ class Options(unittest.TestCase):
     def test_it_lists_exactly_the_call_options(self) -> None:
         self.assert_lists(
             "Call options",
-            typescript_members("OnceOptions"),
+            typescript_members("TypedOnceOptions"),
             python_members("inbox/create.py", "Inbox.once"),
             rust_members("Once"),
         )

@@ -57,11 +57,11 @@ impl Function {
         event["Records"][0]["body"] = json!([id, answer.into()]).to_string().into();
         invoke(&self.service, MINUTE, event).await.unwrap();
         let report = self.world.reports().remove(0);
-        match report.outcome {
-            Processed => Ok(self.received.lock().unwrap().take()),
-            Poison => Err(report.reason.unwrap()),
-            other => panic!("{other:?}: {:?}", report.reason),
+        if report.outcome == Poison {
+            return Err(report.reason.unwrap());
         }
+        assert_eq!(report.outcome, Processed, "{:?}", report.reason);
+        Ok(self.received.lock().unwrap().take())
     }
 }
 
