@@ -11,6 +11,7 @@ from harness import ROOT, Case, Project, aws, logs, payment
 
 sys.path.append(str(ROOT / "packages/tests/support"))
 
+from ports import listen
 from tls_front import REMOTE, REMOTE_FOR_RUST, TlsFront
 
 # As in docs/guide/troubleshooting.md.
@@ -20,7 +21,7 @@ CAN_MOUNT = subprocess.run(f"{UNSHARE} true", shell=True, capture_output=True, c
 
 
 def assert_verifies_the_certificate(case: Case, project: Project, consumer: str, queue_arn: str):
-    front = TlsFront()
+    front = TlsFront(listen())
     case.addCleanup(front.stop)
     deployed = aws("lambda").get_function_configuration(FunctionName=consumer)["Environment"]["Variables"]
     host = REMOTE_FOR_RUST if project.language == "rust" else REMOTE

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 from recipes.case import RECIPES, Case, payments
 from support import MODULES, ROOT, emulator, record
 from support.commands import PATHS
+from support.ports import listen
 from support.tls_front import REMOTE, TlsFront
 
 DJANGO_TEST = """
@@ -47,7 +48,7 @@ class Frameworks(Case):
 
     def deployed(self):
         """The variables of a deployment by `init`: a secret, and a remote server that takes only TLS."""
-        front, role = TlsFront(), self.role()
+        front, role = TlsFront(listen()), self.role()
         self.addCleanup(front.stop)
         secret = emulator.client("secretsmanager").create_secret(Name=role, SecretString=json.dumps({"username": role, "password": role}))
         parts = {"HOST": REMOTE, "PORT": str(front.port), "NAME": self.database.name, "SECRET_ARN": secret["ARN"], "CA": front.authority}

@@ -12,8 +12,6 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from support.ports import listen
-
 # It is a short spelling of 127.0.0.1. The packages do not know it, so they treat the server as a remote one.
 REMOTE = "127.1"
 # Another spelling of 127.0.0.1, because rustls rejects the short one as a server name.
@@ -29,7 +27,7 @@ NEEDS_TLS = b"SFATAL\0C28000\0Mno pg_hba.conf entry for this host, no encryption
 
 
 class TlsFront:
-    def __init__(self, as_citus=False):
+    def __init__(self, listener, as_citus=False):
         self.folder = tempfile.TemporaryDirectory()
         self.authority = str(Path(self.folder.name, "authority.pem"))
         self._issue("authority", AUTHORITY_EXTENSIONS, "-signkey", "authority.key")
@@ -40,7 +38,7 @@ class TlsFront:
             self._openssl("x509", "-req", "-in", "server.csr", "-signkey", "server.key", "-days", "0", "-out", "server.pem")
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.load_cert_chain(Path(self.folder.name, "server.pem"), Path(self.folder.name, "server.key"))
-        self.listener = listen()
+        self.listener = listener
         self.port = self.listener.getsockname()[1]
         # If this is a list, we ask for the password in the clear, as RDS does for a token. We add it there, and refuse it.
         self.passwords = None

@@ -12,6 +12,7 @@ from urllib.parse import parse_qs, quote, urlsplit
 import psycopg
 from support import MODULES, ROOT, SERVER, TESTS, emulator
 from support.endpoint import Endpoint
+from support.ports import listen
 from support.tls_front import REMOTE, TlsFront
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}
@@ -38,7 +39,7 @@ class Connecting:
         cls.addClassCleanup(cls.server.execute, f"DROP ROLE {cls.name}")
         cls.server.execute(f"CREATE DATABASE {cls.name} OWNER {cls.name}")
         cls.addClassCleanup(cls.server.execute, f"DROP DATABASE {cls.name} WITH (FORCE)")
-        cls.front = TlsFront()
+        cls.front = TlsFront(listen())
         cls.addClassCleanup(cls.front.stop)
         cls.environment = ENVIRONMENT | emulator.variables()
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}

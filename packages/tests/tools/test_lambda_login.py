@@ -16,7 +16,7 @@ from urllib.parse import unquote, urlsplit
 
 from support import MODULES, ROOT, SERVER, Database, emulator, record
 from support.commands import PATHS, command
-from support.ports import reserve_port
+from support.ports import listen, reserve_port
 from support.tls_front import REMOTE, TlsFront
 from support.wire import Wire
 
@@ -72,7 +72,7 @@ class GeneratedFunction:
         self.database = Database()
         self.addCleanup(self.database.drop)
         self.database.connection.execute(self.schema)
-        self.front = TlsFront()
+        self.front = TlsFront(listen())
         self.wire = Wire(f"postgres://127.0.0.1:{self.front.port}")
         self.aws = Wire(emulator.endpoint())
         for server in self.front, self.wire, self.aws:
@@ -157,7 +157,7 @@ class GeneratedFunction:
         self.assertGreater(server.requests, 0)
 
     def test_an_unknown_certificate_fails_the_first_login(self):
-        stranger = TlsFront()
+        stranger = TlsFront(listen())
         self.addCleanup(stranger.stop)
         self.start(LAMBDA_INBOX_DB_CA=stranger.authority)
         self.assertIn("certificate", self.invoke()["response"] + self.log)

@@ -6,6 +6,7 @@ import unittest
 
 from support import ROOT, Database
 from support.commands import DRIVERS, NODE_DRIVERS, command, program
+from support.ports import listen
 from support.tls_front import REMOTE, TlsFront
 
 CASES = json.loads((ROOT / "tests/conformance/urls/pasted.json").read_text("utf-8"))
@@ -73,7 +74,7 @@ class Programs(unittest.TestCase):
 
     def behind(self, **options):
         """The URL of a remote server that insists on TLS, and the file of its authority."""
-        front = TlsFront(**options)
+        front = TlsFront(listen(), **options)
         self.addCleanup(front.stop)
         login = self.database.url.rpartition("@")[0]
         return f"{login}@{REMOTE}:{front.port}/{self.database.name}", front.authority
