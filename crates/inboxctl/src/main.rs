@@ -16,6 +16,7 @@ mod progress;
 mod prompt;
 mod redis;
 mod ui;
+mod unknown_calls;
 mod verify;
 
 use std::io::{ErrorKind, IsTerminal, stderr};

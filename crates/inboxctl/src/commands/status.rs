@@ -1,10 +1,10 @@
 //! `inboxctl status`: shows the recent activity of the consumers and the outbox.
 
 use crate::call::{Common, Error};
-use crate::commands::calls;
 use crate::commands::parked::{self, WithParked};
 use crate::output::stdout_error;
 use crate::print::{self, format_count, format_time, table};
+use crate::unknown_calls;
 use lambda_inbox_functions::inspect::{Count, Status, StatusRequest};
 use serde::Serialize;
 use std::io::{IsTerminal, stdout};
@@ -40,7 +40,7 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
         let parked = parked::try_look_up(common, None, None)
             .await
             .map(|parked| parked.counts);
-        let unknown_calls = calls::try_count(common, answer.schema_version).await;
+        let unknown_calls = unknown_calls::try_count(common, answer.schema_version).await;
         if common.json {
             let answer = WithParked { answer, parked };
             print::json(&WithCalls {

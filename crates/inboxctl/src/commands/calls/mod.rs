@@ -3,15 +3,10 @@
 mod resolve;
 
 use crate::call::{Common, Error};
-use crate::print::{self, escape_for_terminal, format_count, format_time, of_consumer, table};
+use crate::print::{self, format_time, of_consumer, table};
 use clap::Args;
-use lambda_inbox_connect::chain;
 use lambda_inbox_functions::calls::{CallsAnswer, CallsCommand};
-use lambda_inbox_functions::inspect::Count;
 use std::process::ExitCode;
-
-/// The schema version that added the table of calls.
-pub(crate) const FIRST_SCHEMA_VERSION: i64 = 26;
 
 pub(crate) const HELP: &str = "A handler's `once` never repeats a call that has no result, for \
     example after a timeout or a crash. Unless the handler has a `check`, the message fails until \
@@ -101,50 +96,4 @@ fn format_list(answer: &CallsAnswer, consumer: Option<&str>) -> String {
         text += RESOLVE_HINT;
     }
     text
-}
-
-/// Counts the calls that are no longer running, for `status`. Returns `None` if the schema is too
-/// old to have any.
-///
-/// On an error, it prints a note and returns `None`, because `status` must still work if the
-/// deployed function is too old to list calls.
-pub(super) async fn try_count(common: &Common, schema_version: i64) -> Option<Count> {
-    if schema_version < FIRST_SCHEMA_VERSION {
-        return None;
-    }
-    let note = |error: Error| {
-        let reason = escape_for_terminal(&chain(&*error));
-        eprintln!("note: calls with an unknown outcome could not be counted: {reason}");
-    };
-    count(common, None).await.map_err(note).ok()
-}
-
-/// Prints a note if any call has an unknown outcome. Errors are ignored, because `explain` and
-/// `redrive` also work with roles, schemas and deployed functions that cannot list calls.
-pub(super) async fn print_note(common: &Common, consumer: Option<&str>) {
-    if let Ok(count) = count(common, consumer).await
-        && count != Count::Exactly(0)
-    {
-        eprintln!(
-            "note: calls{} with an unknown outcome: {}. Unless a call has a check, its message \
-             fails until you resolve it; see `inboxctl calls`",
-            of_consumer(consumer),
-            format_count(count)
-        );
-    }
-}
-
-/// Counts the calls that have no result and are no longer running.
-pub(crate) async fn count(common: &Common, consumer: Option<&str>) -> Result<Count, Error> {
-    let mut command = CallsCommand::default();
-    command.limit = Some(1_000);
-    command.consumer = consumer.map(str::to_owned);
-    let answer = common.call(&command).await?;
-    let count = answer
-        .calls
-        .partition_point(|call| call.running_until.is_none());
-    Ok(match answer.has_more && count == answer.calls.len() {
-        true => Count::AtLeast(count as i64),
-        false => Count::Exactly(count as i64),
-    })
 }

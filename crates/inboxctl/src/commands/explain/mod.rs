@@ -3,11 +3,11 @@
 mod timeline;
 
 use crate::call::{Common, Error, has_database, region};
-use crate::commands::calls;
 use crate::commands::parked::{self, WithParked};
 use crate::dynamodb::DynamoDbKeys;
 use crate::print;
 use crate::progress::Progress;
+use crate::unknown_calls;
 use lambda_inbox::sqs::{self, Queue};
 use lambda_inbox_functions::explain::{search_queues, story};
 use lambda_inbox_functions::inspect::Explain;
@@ -106,7 +106,7 @@ pub(crate) async fn run(
         ),
     }
     if dynamodb.is_none() {
-        calls::print_note(common, consumer.as_deref()).await;
+        unknown_calls::print_note(common, consumer.as_deref()).await;
     }
     Ok(ExitCode::SUCCESS)
 }

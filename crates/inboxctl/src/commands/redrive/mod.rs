@@ -7,12 +7,12 @@ use crate::call::{
     COMMAND_TIMEOUT, Common, EXIT_FAILURE, Error, NO_DATABASE, has_database, has_redis_or_dynamodb,
     has_retention, prepare_database_login,
 };
-use crate::commands::calls;
 use crate::dynamodb;
 use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print;
 use crate::progress::Progress;
 use crate::prompt::ask;
+use crate::unknown_calls;
 use clap::error::ErrorKind;
 use lambda_inbox::redis::KeyReader;
 use lambda_inbox_connect::table::{
@@ -141,7 +141,7 @@ pub(crate) async fn run(
 /// Mentions the consumer's unknown calls, before the prompt if there is one, or else after the report.
 async fn note_unknown_calls(common: &Common, input: &RedriveInput) {
     if !reads_redis_or_dynamodb(common) {
-        calls::print_note(common, Some(&input.command.consumer)).await;
+        unknown_calls::print_note(common, Some(&input.command.consumer)).await;
     }
 }
 

@@ -1,10 +1,10 @@
 //! Reports the calls of `once` whose outcome is unknown.
 
 use crate::call::Common;
-use crate::commands::calls::{FIRST_SCHEMA_VERSION, count};
 use crate::doctor::finding::{Finding, Location, Severity};
 use crate::doctor::report::Report;
 use crate::print::format_count;
+use crate::unknown_calls::{FIRST_SCHEMA_VERSION, count};
 use lambda_inbox_functions::examine::DatabaseFacts;
 use lambda_inbox_functions::inspect::Count;
 
