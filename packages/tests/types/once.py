@@ -2,9 +2,11 @@
 
 import asyncio
 import uuid
+from collections.abc import Callable
+from typing import Any, Literal
 
 import asyncpg
-from lambda_inbox import NotDone, create_inbox
+from lambda_inbox import Inbox, NotDone, TypedInbox, create_inbox
 from lambda_inbox.connect import connect, connect_async
 from typing_extensions import assert_type
 
@@ -25,6 +27,25 @@ async def find_async() -> str:
 
 async def scores() -> list[int]:
     return [1]
+
+
+class FakeInbox(Inbox[Any, Any, Literal[False]]):
+    """A subclass need not support `json`, or other results than strings."""
+
+    def once(
+        self,
+        name: str,
+        id: "str | int | uuid.UUID",
+        call: "Callable[[], str | None]",
+        *,
+        check: "Callable[[], str] | None" = None,
+        check_after_seconds: float = 120,
+    ) -> str:
+        return call() or ""
+
+
+plain: Inbox[Any, Any, Literal[False]] = inbox
+typed: TypedInbox[Any, Any, Literal[False]] = inbox
 
 
 async def calls() -> None:

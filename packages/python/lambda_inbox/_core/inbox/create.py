@@ -196,14 +196,15 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
         return function_of(handler, run_async, self._client.loop)
 
+    # `TypedInbox` has the overloads for other results than strings.
     @overload
     def once(
         self: Inbox[Body, Tx, None],
         name: str,
         id: str | int | UUID,
-        call: Callable[[], Awaitable[str | int | UUID | None] | str | int | UUID | None],
+        call: Callable[[], Awaitable[str | None] | str | None],
         *,
-        check: Callable[[], Awaitable[str | int | UUID] | str | int | UUID] | None = None,
+        check: Callable[[], Awaitable[str] | str] | None = None,
         check_after_seconds: float = 120,
     ) -> Any: ...
     @overload
@@ -211,9 +212,9 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         self: Inbox[Body, Tx, Literal[False]],
         name: str,
         id: str | int | UUID,
-        call: Callable[[], str | int | UUID | None],
+        call: Callable[[], str | None],
         *,
-        check: Callable[[], str | int | UUID] | None = None,
+        check: Callable[[], str] | None = None,
         check_after_seconds: float = 120,
     ) -> str: ...
     @overload
@@ -221,44 +222,11 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         self: Inbox[Body, Tx, Literal[True]],
         name: str,
         id: str | int | UUID,
-        call: Callable[[], Awaitable[str | int | UUID | None] | str | int | UUID | None],
+        call: Callable[[], Awaitable[str | None] | str | None],
         *,
-        check: Callable[[], Awaitable[str | int | UUID] | str | int | UUID] | None = None,
+        check: Callable[[], Awaitable[str] | str] | None = None,
         check_after_seconds: float = 120,
     ) -> Coroutine[Any, Any, str]: ...
-    @overload
-    def once(
-        self: Inbox[Body, Tx, None],
-        name: str,
-        id: str | int | UUID,
-        call: Callable[[], object],
-        *,
-        check: Callable[[], object] | None = None,
-        check_after_seconds: float = 120,
-        json: Literal[True],
-    ) -> Any: ...
-    @overload
-    def once(
-        self: Inbox[Body, Tx, Literal[False]],
-        name: str,
-        id: str | int | UUID,
-        call: Callable[[], T],
-        *,
-        check: Callable[[], T] | None = None,
-        check_after_seconds: float = 120,
-        json: Literal[True],
-    ) -> T: ...
-    @overload
-    def once(
-        self: Inbox[Body, Tx, Literal[True]],
-        name: str,
-        id: str | int | UUID,
-        call: Callable[[], Awaitable[T]],
-        *,
-        check: Callable[[], Awaitable[T]] | None = None,
-        check_after_seconds: float = 120,
-        json: Literal[True],
-    ) -> Coroutine[Any, Any, T]: ...
     def once(
         self, name: str, id: str | int | UUID, call: Any, *, check: Any = None, check_after_seconds: float = 120, json: bool = False
     ) -> Any:

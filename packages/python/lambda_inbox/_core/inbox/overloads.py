@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from sqlalchemy.orm import Session
     from typing_extensions import TypeVar, Unpack
 
+    from .typed import TypedInbox
     from .types import Adapter, AsyncAdapter, InboxOptions
 
     T = TypeVar("T")
@@ -54,8 +55,8 @@ if TYPE_CHECKING:
 
     Schema = Union[type[T], _TypeAdapter[T], Callable[[Any], T], None]
     OrMade = Union[T, Callable[[], T], Callable[[], Awaitable[T]]]
-    Sync = Inbox[T, Tx, Literal[False]]
-    Async = Inbox[T, Tx, Literal[True]]
+    Sync = TypedInbox[T, Tx, Literal[False]]
+    Async = TypedInbox[T, Tx, Literal[True]]
 
 
 @overload
