@@ -95,6 +95,9 @@ class QuickToolOnExistingProject(Case):
             "CURRENCY": "USD",
             "LEVELS": "info info",
             "SHARED_URL": url.geturl(),
+            "BY_ARN": url.geturl(),
+            "BY_VERSION": url.geturl(),
+            "RANGES": "10.0.0.0/24 10.0.1.0/24",
             "INSTANCE": f"{url.username} {url.path[1:]} {url.port}",
             "CLUSTER": f"{url.path[1:]} {url.hostname}",
         }
@@ -113,6 +116,7 @@ class ToolOnExistingProject(Case):
         nested = {"Resources": {"Depot": {"Type": "AWS::Serverless::Application", "Properties": {"Location": "nested.json"}}}}
         from_ssm = {"Parameters": {"Zone": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": "/depot/zone"}}}
         foreign_queue = {"Orders": {"Type": "SQS", "Properties": {"Queue": "arn:aws:sqs:eu-central-1:111122223333:returns"}}}
+        absent_secret = "{{resolve:secretsmanager:arn:aws:secretsmanager:eu-central-1:444455556666:secret:depot-Ab12Cd}}"
         for text, expected in [
             (template(Deadline=5), "Picker.*Deadline"),
             (template(Description={"Ref": "Absent"}), "Picker.*Absent"),
@@ -120,6 +124,8 @@ class ToolOnExistingProject(Case):
             (template(sections=nested), "Depot.*Picker.*carrier/token.*--before"),
             (template(sections=from_ssm), "Zone.*/depot/zone.*--before"),
             (template(Events=foreign_queue), "PickerOrders.*returns.*--before"),
+            (template(Description=absent_secret), "Picker.*secret:depot-Ab12Cd.*--before"),
+            (template(Policies=[{"Statement": [{"Effect": "Permit", "Action": "*", "Resource": "*"}]}]), "PickerRole.*Malformed"),
             (template(Timeout=31), r"PickerOrders.*\(31 s\).*visibility timeout \(30 s\)"),
             (template(PackageType="Image", Runtime=None, Handler=None), ".*consumer Picker was left out"),
         ]:

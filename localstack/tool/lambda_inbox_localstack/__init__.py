@@ -12,6 +12,8 @@ LOCAL_BUCKET = "hot-reload"
 NOT_PACKAGED = "lambda-inbox-localstack: not packaged"
 # A function's environment variable with the folders of its layers.
 LAYERS_VARIABLE = "INBOX_STACK_LAYERS"
+# The name is fixed, so that `cdk synth` can refer to the secret before it exists.
+DATABASE_SECRET = "inbox-stack-database"
 SAM_BUILD_HINT = "If SAM builds the function, run `sam build` and pass --template .aws-sam/build/template.yaml."
 BEFORE_HINT = "If another stack owns it, define it in a template and pass that with --before."
 

@@ -1,4 +1,4 @@
-"""Deploys a SAM template to LocalStack with a new Postgres database, runs a command, and removes everything.
+"""Deploys a SAM or CDK template to LocalStack with a new Postgres database, runs a command, and removes everything.
 
 The command gets each stack output and each queue's URL (under its logical ID) as an environment variable, the
 database as DATABASE_URL, and the program `inbox-stack`, which sends a message and waits for its result. Without a

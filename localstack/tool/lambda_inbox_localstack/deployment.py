@@ -12,7 +12,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from . import BEFORE_HINT, START_ONLY, Failure, say
+from . import BEFORE_HINT, DATABASE_SECRET, START_ONLY, Failure, say
 from .emulator import REGION
 from .template import NESTED, Template, properties_of
 
@@ -55,7 +55,7 @@ def deploy(templates: dict[str, Template], parameters: dict[str, dict[str, str]]
     """Deploys the stacks in order. Returns their outputs, and the URL of each queue under its logical ID."""
     login = {name: value for name, value in database.items() if name != "url"} | {"port": int(database["port"])}
     values = database | {
-        "secret": _aws("secretsmanager").create_secret(Name=database["dbname"], SecretString=json.dumps(login))["ARN"],
+        "secret": _aws("secretsmanager").create_secret(Name=DATABASE_SECRET, SecretString=json.dumps(login))["ARN"],
         "topic": _aws("sns").create_topic(Name="local-alarms")["TopicArn"],
     }
     _aws("s3", REGION).create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})

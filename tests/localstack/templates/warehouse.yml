@@ -29,7 +29,9 @@ Resources:
       VpcConfig: { SubnetIds: [!Select [1, !Split [",", !ImportValue subnets]]], SecurityGroupIds: [!ImportValue firewall] }
       AutoPublishAlias: live
       Layers: [!Ref Overrides]
-      Policies: [DynamoDBCrudPolicy: { TableName: !Ref Shelves }]
+      Policies:
+        - DynamoDBCrudPolicy: { TableName: !Ref Shelves }
+        - Statement: [{ Effect: Allow, Action: "lambda:InvokeFunction", Resource: !Ref Scanner }]
       Environment:
         Variables:
           CURRENCY: !FindInMap [Regions, !Ref "AWS::Region", Currency]
@@ -39,6 +41,9 @@ Resources:
           ROLE: !Ref PackerRole
           SHARED_URL: "{{resolve:secretsmanager:shop/database:SecretString}}"
           INSTANCE: !Sub "{{resolve:secretsmanager:${Attached}:SecretString:username}} {{resolve:secretsmanager:${Password}:SecretString:dbname}} ${Instance.Endpoint.Port}"
+          BY_ARN: "{{resolve:secretsmanager:arn:aws:secretsmanager:us-east-1:444455556666:secret:shop/database-Zx81Qp}}"
+          BY_VERSION: "{{resolve:secretsmanager:shop/database:SecretString:::5f0c1c3e-7a11-4b62-9d30-2c6e8f4a9b17}}"
+          RANGES: !Join [" ", !Cidr [172.20.0.0/16, 2, 8]]
           ESCAPED: !Sub "${!user} ${!stage.name}"
           SCHEMA: !Sub "{{resolve:secretsmanager:${Password}:SecretString:schema}}"
           CLUSTER: !Sub "{{resolve:secretsmanager:${Cluster.MasterUserSecret.SecretArn}:SecretString:dbname}} ${Cluster.Endpoint.Address}"
@@ -49,7 +54,18 @@ Resources:
   Packer:
     Type: AWS::Serverless::Function
     Condition: IsPacking
-    Properties: { FunctionName: packer, Runtime: nodejs24.x }
+    Properties: { FunctionName: packer, Runtime: nodejs24.x, Policies: [!Ref Forwarding] }
+  Forwarding:
+    Type: AWS::IAM::ManagedPolicy
+    Properties:
+      PolicyDocument: { Version: "2012-10-17", Statement: [{ Effect: Allow, Action: "sns:Publish", Resource: !ImportValue topic }] }
+  Network: { Type: AWS::EC2::VPC, Properties: { CidrBlock: 172.20.0.0/16 } }
+  Aisle:
+    Type: AWS::EC2::Subnet
+    Properties:
+      VpcId: !Ref Network
+      CidrBlock: !Select [3, !Cidr [!GetAtt Network.CidrBlock, 4, 8]]
+      Ipv6CidrBlock: !Select [0, !Cidr [!Select [0, !GetAtt Network.Ipv6CidrBlocks], 1, 64]]
   Fn::ForEach::Sites:
     - Site
     - !Ref Sites
@@ -58,6 +74,7 @@ Resources:
         Type: AWS::Serverless::Function
         Properties:
           FunctionName: !Sub "${AWS::Region}-${Site}"
+          Policies: ["arn:aws:iam::444455556666:policy/company"]
           Events:
             Work: { Type: SQS, Properties: { Queue: { Fn::GetAtt: [!Sub "${Site}Queue", Arn] } } }
   Scanner:

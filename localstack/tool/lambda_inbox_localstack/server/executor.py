@@ -11,7 +11,7 @@ from localstack.services.lambda_.invocation.lambda_models import FunctionVersion
 from localstack.services.lambda_.invocation.runtime_executor import RuntimeExecutor
 
 from .. import START_ONLY, runtimes
-from . import stack
+from . import calls, stack
 from .environment import Environment
 from .exchange import Answer, Gone, Invocation
 
@@ -36,6 +36,7 @@ class ProcessExecutor(RuntimeExecutor):
         if self._environment:
             self._environment.end()
 
+    @calls.track_invocation()
     def invoke(self, payload: dict[str, str]) -> InvocationResult:
         # As Lambda does after a crash or a timeout.
         if not self._environment or not self._environment.is_alive():

@@ -12,13 +12,16 @@ from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import ClientError
+from localstack.aws.api import ServiceException
 from localstack.services.lambda_ import provider
 from localstack.services.lambda_.event_source_mapping.pollers.sqs_poller import SqsPoller
 from localstack.services.lambda_.provider import LambdaProvider
+from localstack.services.secretsmanager.provider import SecretsmanagerProvider
 from localstack.services.sqs.models import FifoQueue, StandardQueue
 from localstack.utils.patch import patch
 
 from .. import REDELIVER
+from . import calls
 
 DELIVERIES = Path(os.environ["INBOX_STACK"], "deliveries")
 DELIVERIES.mkdir()
@@ -33,11 +36,13 @@ def handle_messages(original: Callable, poller: Any, messages: list[dict]) -> No
     # The function's log has the error. Raising it would leave the other FIFO groups of this poll in flight.
     with suppress(Exception):
         original(poller, messages)
+    retried = [message["ReceiptHandle"] for message in messages if message["ReceiptHandle"] not in _deleted_receipts]
+    if retried:
+        calls.skip_delays()
     # Unlike a short visibility timeout, this waits for the invocation, so a slow machine doesn't use up a message's receives.
-    for receipt in (message["ReceiptHandle"] for message in messages):
-        if receipt not in _deleted_receipts:
-            with suppress(ClientError):  # The handler or the test may have deleted the message.
-                poller.source_client.change_message_visibility(QueueUrl=poller.queue_url, ReceiptHandle=receipt, VisibilityTimeout=0)
+    for receipt in retried:
+        with suppress(ClientError):  # The handler or the test may have deleted the message.
+            poller.source_client.change_message_visibility(QueueUrl=poller.queue_url, ReceiptHandle=receipt, VisibilityTimeout=0)
 
 
 @patch(SqsPoller.delete_messages)
@@ -68,6 +73,19 @@ patch(FifoQueue.put)(put)
 def resolve_vpc_id(*_: object) -> str:
     """Accepts any subnet, because a template may name those of the user's account."""
     return "vpc-00000000"
+
+
+@patch(SecretsmanagerProvider.get_secret_value)
+def get_secret_value(original: Callable, secrets: Any, context: Any, request: dict) -> Any:
+    """Falls back to the name, because a secret from --before can't have the account, suffix or version ID of the real one."""
+    try:
+        return original(secrets, context, request)
+    except ServiceException:
+        _, is_arn, name = request["SecretId"].rpartition(":secret:")
+        for candidate in [name, re.sub(r"-[A-Za-z0-9]{6}$", "", name)] if is_arn else [name]:
+            with suppress(ServiceException):
+                return original(secrets, context, {"SecretId": candidate, "VersionStage": request.get("VersionStage")})
+        raise
 
 
 # The ID is a dummy value if it comes from a missing export or a resource that was left out.

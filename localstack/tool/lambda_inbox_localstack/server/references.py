@@ -37,8 +37,8 @@ class Executor(ChangeSetModelExecutor):
         if is_nothing(value.after):
             export = self.visit(node.arguments).after
             stack.report(f"warning: {_location(node)} lacks its value, because no stack exports {export}. {BEFORE_HINT}")
-            # LocalStack drops the value, so these functions would fail with a misleading error.
-            if re.search("/Fn::(Split|Sub)/", node.scope):
+            # LocalStack drops the value, so these functions and policies would fail with a misleading error.
+            if re.search("/Fn::(Split|Sub)/|/PolicyDocument/", node.scope):
                 value.after = DUMMY_LIST if "/Fn::Select/" in node.scope else "unknown"
         return value
 

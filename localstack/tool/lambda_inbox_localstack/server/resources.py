@@ -12,7 +12,7 @@ from localstack.aws.connect import connect_to
 from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
 from localstack.utils.patch import patch
 
-from .. import BEFORE_HINT, LAYERS_VARIABLE, LOCAL_BUCKET, NOT_PACKAGED, Failure
+from .. import BEFORE_HINT, DATABASE_SECRET, LAYERS_VARIABLE, LOCAL_BUCKET, NOT_PACKAGED, Failure
 from . import stack
 
 NEEDS_SERVER = ("AWS::DynamoDB::", "AWS::Kinesis::", "AWS::OpenSearchService::", "AWS::Elasticsearch::")
@@ -20,7 +20,7 @@ NEEDS_SERVER = ("AWS::DynamoDB::", "AWS::Kinesis::", "AWS::OpenSearchService::",
 NOT_REPORTED = ("Custom::LambdaInboxTables", "AWS::Logs::", "AWS::CloudWatch::", "AWS::EC2::", "AWS::RDS::")
 # A resource is left out together with the resource that one of these properties refers to.
 PARENT_PROPERTIES = ("FunctionName", "TargetFunctionArn", "RestApiId", "ApiId")
-# A failure of one of these types always stops the deployment.
+# A failure of one of these types stops the deployment.
 ESSENTIAL = ("AWS::Lambda::Function", "AWS::Lambda::EventSourceMapping", "AWS::IAM::Role", "AWS::SQS::", "AWS::CloudFormation::Stack")
 LEFT_OUT = "left-out-"
 
@@ -81,7 +81,15 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
             return leave_out(None if kind.startswith(NOT_REPORTED) else f"LocalStack doesn't support {kind}")
 
     event = original(executor, **request)
-    if event.status.name == "FAILED" and not kind.startswith(ESSENTIAL):
+    if event.status.name != "FAILED":
+        return event
+    # Functions use this machine's network, while the template's may depend on a real VPC or on our dummy address ranges.
+    if kind.startswith("AWS::EC2::"):
+        return leave_out(None)
+    # LocalStack enforces no policy, but rejects one that has a dummy value instead of an ARN, or that only a real account has.
+    if kind.startswith("AWS::IAM::") and re.search(f"{LEFT_OUT}|unknown|NoSuchEntity", f"{properties} {event.message}"):
+        return substitute(f"{LEFT_OUT}{name}", {"Arn": f"arn:aws:iam::000000000000:role/{name}"})
+    if not kind.startswith(ESSENTIAL):
         # Neither failure shows a mistake in the template. For example, LocalStack's Step Functions don't load before Python 3.13.
         if "(InternalError)" in str(event.message):
             return leave_out(f"LocalStack had an internal error ({event.message.rpartition('): ')[2]})")
@@ -122,7 +130,7 @@ def _check_mapping(aws: Any, mapping: Properties) -> None:
 
 
 def _database_secret(aws: Any) -> Properties:
-    return aws.secretsmanager.get_secret_value(SecretId=json.loads(os.environ["INBOX_STACK_DATABASE"])["dbname"])
+    return aws.secretsmanager.get_secret_value(SecretId=DATABASE_SECRET)
 
 
 def _database_attributes(aws: Any, kind: str) -> Properties:

@@ -1,0 +1,34 @@
+"""Types the manual's commands for a CDK app into generated projects."""
+
+import re
+
+from project import ROOT, TARGET
+from test_existing import MANUAL, Case, block_with
+
+SECTION = MANUAL.partition("## A CDK app")[2]
+USERS_CREDENTIALS = "export AWS_PROFILE=production AWS_SESSION_TOKEN=production AWS_SHARED_CREDENTIALS_FILE=production"
+REFUSE_CREDENTIALS = "if (Object.values(process.env).includes('production')) throw new Error('the app sees the credentials');"
+
+
+class GeneratedCdk(Case):
+    def assert_passes(self, language, setup=""):
+        self.use_deployed_runtimes()
+        self.shell(f"node {ROOT}/packages/node/cli/main.js init shop --tool cdk --language {language.lower()} --from {ROOT}")
+        self.folder /= "shop"
+        self.assertIn('"A CDK app"', (self.folder / "README.md").read_text())
+        self.write({"app.ts": (self.folder / "app.ts").read_text() + REFUSE_CREDENTIALS})
+        build, test = re.findall(rf"(?m)^\| {language}.*? \| `(.*)` \|", SECTION)
+        self.assertIn("1 passed", self.shell("\n".join([USERS_CREDENTIALS, setup, build, block_with("cdk synth"), test])))
+        self.assertFalse((self.folder / "cdk.context.json").exists())
+
+    def test_typescript(self):
+        self.assert_passes("TypeScript")
+        self.shell("npx --no-install tsc")
+        self.assertIn("cdk.out/local/STACK.template.json", self.shell("lambda-inbox-localstack --template cdk.out/local true", code=3))
+
+    def test_rust(self):
+        (TARGET / "stack-rust").mkdir(exist_ok=True)
+        self.assert_passes("Rust", f"unset CARGO_TARGET_DIR; ln -s {TARGET}/stack-rust target")
+
+    def test_python(self):
+        self.assert_passes("Python", "python3 -m venv .venv; . .venv/bin/activate; pip install -r src/requirements.txt pytest")
