@@ -38,7 +38,7 @@ def install_lines(what):
 
 
 def with_inboxctl(install):
-    """The replacements that turn Rust's quickstart into the one in the crate's README."""
+    """The replacements that turn Rust's quickstart into one that uses an installed inboxctl."""
     return [
         (quickstart("Rust").splitlines()[0], install),
         ('"$quickstart"', "inboxctl"),

@@ -77,6 +77,7 @@ table! {
         /// How many connections each execution environment holds, and so how many messages run at
         /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust
         /// library's default applies to each concurrent invocation, up to 32 connections in total.
+        /// In Rust, `once` opens one more connection.
         CONNECTIONS = "LAMBDA_INBOX_CONNECTIONS", NUMBER, default: "2";
         /// How long to wait if another delivery of the same message is still being processed. After
         /// that, this delivery's outcome is `busy`.

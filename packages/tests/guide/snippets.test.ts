@@ -147,13 +147,13 @@ test('a table follows a topic', async () => {
   expect(await database.query('TABLE product')).toEqual([{ id: '2', name: 'jam' }]);
 });
 
-test('a mail is sent once on Redis', async () => {
+test('a webhook is called once on Redis', async () => {
   const sent: string[] = [];
-  const sendMail = async (text: string, _idempotencyKey: string) => sent.push(text);
+  const callWebhook = async (text: string, _idempotencyKey: string) => sent.push(text);
 
   const redis = new Redis(process.env.REDIS_URL!);
-  const handler = onceOnRedis('mail', redis, async (record, idempotencyKey) => {
-    await sendMail(record.body, idempotencyKey);
+  const handler = onceOnRedis('webhooks', redis, async (record, idempotencyKey) => {
+    await callWebhook(record.body, idempotencyKey);
   });
 
   await deliverTwice(handler, sqsEvent('hello'));

@@ -167,17 +167,17 @@ def test_a_table_follows_a_topic(database):
     assert database.query("TABLE product") == [{"id": 2, "name": "jam"}]
 
 
-def test_a_mail_is_sent_once_on_redis():
+def test_a_webhook_is_called_once_on_redis():
     sent = []
 
-    def send_mail(body, idempotency_key):
+    def call_webhook(body, idempotency_key):
         sent.append(body)
 
     redis = Redis.from_url(os.environ["REDIS_URL"])
 
-    @once_on_redis("mail", redis)
+    @once_on_redis("webhooks", redis)
     def handler(record, idempotency_key):
-        send_mail(record["body"], idempotency_key)
+        call_webhook(record["body"], idempotency_key)
 
     deliver_twice(handler, sqs_event("hello"))
     assert sent == ["hello"]

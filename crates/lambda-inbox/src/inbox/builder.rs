@@ -218,7 +218,8 @@ impl InboxBuilder {
 
     /// Sets how many connections an execution environment holds, and therefore how many messages
     /// run at the same time. With more than one, a message that hangs does not block the others.
-    /// The total across all environments must stay below the server's `max_connections`.
+    /// [`once`](crate::once()) opens one more connection. The total across all environments must
+    /// stay below the server's `max_connections`.
     ///
     /// Defaults to 2. On Lambda Managed Instances, the default is 2 per concurrent invocation, up
     /// to 32.

@@ -35,10 +35,12 @@
 //! detects messages that a handler publishes again after a database restore, no matter how much
 //! time has passed.
 //!
-//! **Nothing is sent until you set up a relay.** Schedule the `lambda-inbox-operate` function, or
-//! call `relay` yourself. If `InboxBuilder::send_outbox` is enabled, the consumer sends its
-//! messages before it returns, and the relay only sends those that remain. Both need the `sqs`
-//! feature. An application that polls its queue outside of Lambda sends all messages itself.
+//! **Nothing is sent until you set up a relay.** In a generated project, list the destinations in
+//! the deployment, and the prune function then runs the relay every minute (see "Who sends?" in
+//! `docs/guide/outbox.md`). You can also call `relay` yourself. If `InboxBuilder::send_outbox` is
+//! enabled, the consumer sends its messages before it returns, and the relay only sends those that
+//! remain. Both need the `sqs` feature. An application that polls its queue outside of Lambda sends
+//! all messages itself.
 
 mod dated;
 #[cfg(feature = "sqs")]

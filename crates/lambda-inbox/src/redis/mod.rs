@@ -9,14 +9,14 @@
 //! ```no_run
 //! use lambda_inbox::{HandlerError, Message, redis::RedisInbox};
 //!
-//! async fn welcome(address: &Message<String>) -> Result<(), HandlerError> {
-//!     println!("sending a mail, as request {}", address.idempotency_key());
+//! async fn notify(event: &Message<String>) -> Result<(), HandlerError> {
+//!     println!("calling the webhook with Idempotency-Key: {}", event.idempotency_key());
 //!     Ok(())
 //! }
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), lambda_runtime::Error> {
-//!     lambda_inbox::run(RedisInbox::from_env("mail")?.text_handler(welcome)).await
+//!     lambda_inbox::run(RedisInbox::from_env("webhooks")?.text_handler(notify)).await
 //! }
 //! ```
 //!
