@@ -5,11 +5,12 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-all test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-all test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-examples test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
 
 # Builds the programs that the packages' tests start, and runs the script that has the target's name.
 define run-package-tests
-@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments
+@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments \
+	--bin charge-card --bin credit-report --bin send-notices --bin welcome-email
 @scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/$@ $(ARGS)
 endef
 
@@ -86,6 +87,9 @@ test-brokers: ## Test with Kafka, RabbitMQ and ActiveMQ (ARGS=kafka)
 test-deploy: ## Deploy to MiniStack with SAM, CDK and Terraform (ARGS="-k python")
 	@cargo build --quiet --workspace --all-features --example with_postgres --bin inboxctl --bin payments --bin lambda-inbox-prune --bin lambda-inbox-operate
 	@scripts/with-postgres "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-deploy $(ARGS)
+
+test-examples: ## Run the commands in the examples' READMEs against the last commit (ONLY=fifo)
+	@python3 -B -m unittest discover --start-directory tests/readmes
 
 test-install: ## Test the quickstart and the install commands against the last commit
 	@scripts/with-postgres python3 -B -m unittest discover --start-directory tests/install $(ARGS)

@@ -1,9 +1,5 @@
 // The consumer of examples/payments with its database, as a CDK app. docs/guide/deploy-with-cdk.md explains the construct.
 //
-//   make package                            zips of the functions, in target/functions/arm64
-//   cd examples/cdk && npm install
-//   npx --no-install cdk deploy --all
-//
 // LAMBDA_INBOX_FUNCTIONS names another folder with payments.zip. For x86_64, its path must contain "x86_64".
 
 const fs = require('node:fs');

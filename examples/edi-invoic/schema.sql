@@ -14,5 +14,7 @@ CREATE TABLE accounting_entry (
     amount            numeric     NOT NULL,
     -- ISO 4217.
     currency          text        NOT NULL CHECK (currency ~ '^[A-Z]{3}$'),
+    -- The accounting API's answer. It is null without ACCOUNTING_URL.
+    api_answer        jsonb,
     booked_at         timestamptz NOT NULL DEFAULT now()
 );

@@ -20,7 +20,7 @@
 //! afterwards, for example by a redrive after later commands have run. Gaps are allowed, because a
 //! command in the dead-letter queue leaves one.
 //!
-//! # Running the example
+//! # Deploying the example
 //!
 //! The function reads the usual environment variables (`DATABASE_URL`, `LAMBDA_INBOX_...`). Before
 //! you send the first message, migrate the inbox and apply `schema.sql`. The event source mapping

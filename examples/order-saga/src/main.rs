@@ -15,7 +15,7 @@
 //! order is cancelled. Each step takes effect exactly once, and its message is sent if and only if
 //! that effect has committed, so no order is left half finished.
 //!
-//! # Running the example
+//! # Deploying the example
 //!
 //! Deploy the binary three times, with `STEP` set to `order`, `payment` or `stock`, and with the
 //! queues' ARNs in `ORDER_QUEUE`, `PAYMENT_QUEUE` and `STOCK_QUEUE`. The other environment

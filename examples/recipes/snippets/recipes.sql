@@ -2,4 +2,3 @@
 
 CREATE TABLE sale (id bigserial PRIMARY KEY, item bigint NOT NULL);
 CREATE TABLE point (customer bigint NOT NULL CHECK (customer > 0));
-CREATE TABLE charge (order_id bigint PRIMARY KEY, id text NOT NULL);

@@ -1,10 +1,9 @@
 //! Tested handlers that you can copy. The `snippets` directory has more handlers, and the SQL for
-//! their tables.
+//! their tables. The `calls` directory has functions that call other services through `once`.
 //!
 //! A message's key and the handler's writes must commit on the same connection, and the middleware
 //! uses an sqlx connection. For any other Postgres client, start from [`other_client`].
 
-pub mod charge_card;
 pub mod closure;
 pub mod macros;
 pub mod nested;
@@ -13,5 +12,4 @@ pub mod record;
 pub mod sea;
 pub mod setup;
 pub mod traces;
-pub mod welcome;
 pub mod wrapper;

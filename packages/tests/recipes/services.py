@@ -1,6 +1,8 @@
 """The services that the samples of the guide "Calling other services" call. Each can lose a response after it has acted."""
 
 import json
+import socket
+import struct
 import threading
 import unittest
 from http.client import HTTPConnection
@@ -14,34 +16,52 @@ Response = tuple[int, bytes]
 
 
 class Service(ThreadingHTTPServer):
-    """Each POST request takes one of `faults`: a status to send without acting, or "lose" to act and then close the connection."""
+    """Refuses connections until `start`.
+
+    Each request takes one of `faults`: a status to send without acting, or "lose", "reset", "hang" or "redirect" to act and then fail.
+    Like a NAT gateway after a pause, it resets any connection that is used a second time.
+    """
 
     def __init__(self, test: unittest.TestCase) -> None:
-        super().__init__(("127.0.0.1", 0), Request)
+        super().__init__(("127.0.0.1", 0), Request, bind_and_activate=False)
+        self.server_bind()
+        self.test = test
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.faults: list[object] = []
-        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
         test.addCleanup(self.server_close)
-        test.addCleanup(self.shutdown)
+
+    def start(self) -> None:
+        self.socket.listen(64)
+        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+        self.test.addCleanup(self.shutdown)
+
+    def ignore_connections(self) -> None:
+        """Fills the listen queue, so that connecting times out, as it does without a route."""
+        self.socket.listen(0)
+        self.test.addCleanup(socket.create_connection(self.server_address).close)
 
     def act(self, request: BaseHTTPRequestHandler, body: bytes) -> Response:
         raise NotImplementedError
 
 
-class CardService(Service):
-    """Charges an order as often as it is asked to."""
+class Provider(Service):
+    """Acts as often as it is asked to, and declines the card "expired"."""
 
     def __init__(self, test: unittest.TestCase) -> None:
-        self.charges: list[tuple[str, str]] = []
+        self.created: list[dict] = []
         super().__init__(test)
+
+    def references(self) -> list[str]:
+        return [item["reference"] for item in self.created]
 
     def act(self, request: BaseHTTPRequestHandler, body: bytes) -> Response:
         if request.command == "GET":
-            (wanted,) = parse_qs(urlsplit(request.path).query)["order"]
-            return 200, json.dumps([{"id": charge_id} for order_id, charge_id in self.charges if order_id == wanted]).encode()
-        charge_id = f"ch-{len(self.charges)}"
-        self.charges.append((json.loads(body)["id"], charge_id))
-        return 200, json.dumps({"id": charge_id}).encode()
+            wanted = parse_qs(urlsplit(request.path).query)["reference"]
+            return 200, json.dumps([item for item in self.created if item["reference"] in wanted]).encode()
+        item = json.loads(body) | {"id": f"id-{len(self.created)}", "score": 700 + len(self.created), "history": "x" * 5000}
+        status, item["status"] = (402, "declined") if item.get("card") == "expired" else (200, "paid")
+        self.created.append(item)
+        return status, json.dumps(item).encode()
 
 
 class SesProxy(Service):
@@ -59,22 +79,38 @@ class SesProxy(Service):
 
 class Request(BaseHTTPRequestHandler):
     server: Service
-
-    def do_GET(self) -> None:
-        self.respond(self.server.act(self, b""))
+    protocol_version = "HTTP/1.1"
+    is_used = False
 
     def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.is_used:
+            return self.reset()
+        self.is_used = True
         fault = self.server.faults.pop(0) if self.server.faults else None
         response = (fault, b"{}") if isinstance(fault, int) else self.server.act(self, body)
-        if fault != "lose":
-            self.respond(response)
+        if fault == "lose":
+            self.close_connection = True
+        elif fault == "reset":
+            self.reset()
+        elif fault == "hang":
+            self.rfile.read()
+        else:
+            self.respond((307, b"{}") if fault == "redirect" else response)
+
+    do_GET = do_POST
+
+    def reset(self) -> None:
+        self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.connection.close()
+        self.close_connection = True
 
     def respond(self, response: Response) -> None:
         status, body = response
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
+        self.send_header("Location", self.path)
         self.end_headers()
         self.wfile.write(body)
 

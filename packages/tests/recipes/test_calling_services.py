@@ -1,66 +1,140 @@
-"""The samples of the guide "Calling other services"."""
+"""The samples of the guide "Calling other services", in all three languages and with their real clients."""
 
 import json
+import os
+import subprocess
 import uuid
+from pathlib import Path
 from urllib.request import urlopen
 
 from recipes.case import Case
-from recipes.services import CardService, SesProxy
-from support import emulator, record
+from recipes.services import Provider, SesProxy
+from support import MODULES, ROOT, emulator, record
 
-LET_THE_DELAY_PASS = "UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'"
+SKIP_DELAY = """
+UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'
+"""
 # The emulator, like a new SES account, only sends to verified addresses and to this simulator.
 RECIPIENT = "success@simulator.amazonses.com"
 
 
-def emails_from(sender):
-    with urlopen(f"{emulator.endpoint()}/_ministack/ses/messages") as response:
-        accounts = json.load(response)["messages"]
-    return [email["MessageId"] for emails in accounts.values() for email in emails if email["Source"] == sender]
+def message(**body):
+    return record(json.dumps(body))
+
+
+def payment(attempt, card="valid"):
+    return message(attempt_id=attempt, order_id="o-1", card=card, amount=10)
+
+
+def user(id):
+    return message(id=id, email=RECIPIENT)
 
 
 class Calls:
+    def prepare(self, sample, **variables):
+        for folder in "recipes/calls", "welcome-email":
+            self.sql((ROOT / "examples" / folder / "schema.sql").read_text())
+        self.sample, self.function = sample, self.start(**variables)
+
+    def provider_for(self, sample):
+        provider = Provider(self)
+        self.prepare(sample, PROVIDER_URL=provider.url)
+        return provider
+
+    def commits(self, *records):
+        return not self.deliver(self.function, f"{self.sample}.handler", records)
+
+    def assert_rolls_back(self, table, message):
+        self.sql(f"ALTER TABLE {table} ADD CONSTRAINT refuse CHECK (false) NOT VALID")
+        self.assertFalse(self.commits(message))
+        self.sql(f"ALTER TABLE {table} DROP CONSTRAINT refuse")
+
+    def assert_not_done_while_unavailable(self, service, message):
+        def throttle():
+            service.faults = [429]
+            service.start()
+
+        for cause in lambda: "the port is closed", service.ignore_connections, throttle:
+            cause()
+            self.assertFalse(self.commits(message))
+            self.assertEqual(self.unknown_calls(), [], cause)
+
+    def unknown_calls(self):
+        return [id for (id,) in self.sql("SELECT id FROM lambda_inbox.inbox_call WHERE result IS NULL ORDER BY started_at")]
+
     def test_each_card_is_charged_once_whatever_happens_to_the_first_request(self):
-        self.sql("CREATE TABLE charge (order_id text PRIMARY KEY, id text)")
-        cards = CardService(self)
-        function = self.start(CARD_SERVICE=cards.url)
-        orders = {fault: record(json.dumps({"id": f"o-{fault}", "amount": 10})) for fault in (429, 500, "lose")}
-        for fault, order in orders.items():
+        cards = self.provider_for("charge_card")
+        cards.start()
+        payments = {fault: payment(f"a&{fault}") for fault in (429, 500, "lose", "reset", "hang", "redirect")}
+        for fault, attempt in payments.items():
             cards.faults = [fault]
-            self.assertEqual(self.deliver(function, "charge_card.handler", [order]), [order])
+            self.assertFalse(self.commits(attempt))
+            self.assertEqual(self.commits(attempt), fault == 429, fault)
+        self.sql(SKIP_DELAY)
+        cards.faults = [429]
+        self.assertFalse(self.commits(payments["lose"]), "a failed search must not repeat the charge")
+        self.assertTrue(self.commits(*payments.values(), payment("a&lose")))
+        self.assertCountEqual(cards.references(), [f"a&{fault}" for fault in payments])
+        rows = self.sql("SELECT attempt_id, charge_id FROM charge").fetchall()
+        self.assertCountEqual(rows, [(charge["reference"], charge["id"]) for charge in cards.created])
 
-        unknown = [orders[500], orders["lose"]]
-        self.assertEqual(self.deliver(function, "charge_card.handler", orders.values()), unknown, function.logged())
-        self.sql(LET_THE_DELAY_PASS)
-        self.succeeds(function, "charge_card.handler", [*unknown, record(orders["lose"]["body"])])
-        self.assertEqual([order_id for order_id, _ in cards.charges], ["o-lose", "o-429", "o-500"])
-        self.assertCountEqual(self.sql("SELECT * FROM charge").fetchall(), cards.charges)
+    def test_a_second_card_is_charged_after_a_decline(self):
+        cards = self.provider_for("charge_card")
+        cards.start()
+        self.assertTrue(self.commits(payment("a-1", "expired"), payment("a-2")))
+        self.assertTrue(self.commits(payment("a-1", "expired"), payment("a-2")))
+        self.assertCountEqual(cards.references(), ["a-1", "a-2"])
+        self.assertCountEqual(self.sql("SELECT attempt_id, status FROM charge"), [("a-1", "declined"), ("a-2", "paid")])
 
-    def start_mailer(self):
-        self.sender, self.proxy = f"{uuid.uuid4().hex}@example.com", SesProxy(self)
-        self.user = record(json.dumps({"id": "u-1", "email": RECIPIENT}))
-        return self.start(SENDER=self.sender, **emulator.variables(self.proxy.url))
+    def test_one_report_is_bought_through_an_outage_a_rollback_and_a_resend(self):
+        bureau, loan = self.provider_for("credit_report"), message(id="l-1", company="c-1")
+        self.assert_not_done_while_unavailable(bureau, loan)
+        self.assert_rolls_back("credit_report", loan)
+        self.assertTrue(self.commits(loan, record(loan["body"])))
+        self.assertEqual(bureau.references(), ["l-1"])
+        self.assertEqual(self.sql("SELECT * FROM credit_report").fetchall(), [("l-1", 700)])
 
-    def test_one_email_is_sent_after_a_rejection_a_rollback_and_a_redrive(self):
-        function = self.start_mailer()
-        self.assertEqual(self.deliver(function, "welcome.handler", [self.user]), [self.user])
-        self.assertRegex(function.logged(), "the service did not act.*SES refused.*not verified")
+    def test_each_of_30_recipients_gets_each_notice_once(self):
+        provider, users = self.provider_for("send_notices"), [f"u-{number}" for number in range(30)]
+        first, second = (message(id=week, text="News", user_ids=[*users, "u-0"]) for week in ("w-1", "w-2"))
+        provider.faults = [None, 429, None, 429]
+        provider.start()
+        self.assertFalse(self.commits(first))
+        self.assertEqual((len(provider.created), self.unknown_calls()), (28, []))
+        self.assert_rolls_back("sent_notice", first)
+        self.assertTrue(self.commits(first, second))
+        self.assertCountEqual(provider.references(), [f"{week}/{id}" for week in ("w-1", "w-2") for id in users])
+
+    def ses(self):
+        self.sender, proxy = f"{uuid.uuid4().hex}@example.com", SesProxy(self)
+        self.prepare("welcome", SENDER=self.sender, **emulator.variables(proxy.url))
+        return proxy
+
+    def emails(self):
+        with urlopen(f"{emulator.endpoint()}/_ministack/ses/messages") as response:
+            accounts = json.load(response)["messages"]
+        return [(email["MessageId"],) for emails in accounts.values() for email in emails if email["Source"] == self.sender]
+
+    def test_one_email_is_sent_after_an_outage_a_rejection_a_rollback_and_a_redrive(self):
+        first = user("u-1")
+        self.assert_not_done_while_unavailable(self.ses(), first)
+        self.assertFalse(self.commits(first), "the sender is not verified")
         emulator.client("sesv2").create_email_identity(EmailIdentity=self.sender)
+        self.assert_rolls_back("welcome_email", first)
+        self.assertTrue(self.commits(first, user("u-1"), user("u-2"), user("u-3")))
+        self.assertEqual(len(self.emails()), 3)
+        self.assertCountEqual(self.sql("SELECT email_id FROM welcome_email"), self.emails())
 
-        results = self.invoke(function, "welcome.handler", [self.user], fails=True)["results"]
-        self.assertEqual([result["outcome"] for result in results], ["failed", "processed"], results)
-        self.succeeds(function, "welcome.handler", [self.user, record(self.user["body"])])
-        self.assertEqual(emails_from(self.sender), [self.database.one("SELECT result FROM lambda_inbox.inbox_call")])
-
-    def test_neither_the_sdk_nor_a_redelivery_resends_an_email_whose_response_was_lost(self):
-        function = self.start_mailer()
+    def test_neither_the_sdk_nor_a_redelivery_resends_an_email_that_may_have_been_sent(self):
+        ses = self.ses()
+        ses.start()
         emulator.client("sesv2").create_email_identity(EmailIdentity=self.sender)
-        self.proxy.faults = ["lose"]
-        for _ in range(2):
-            failed = self.deliver(function, "welcome.handler", [self.user])
-            self.assertEqual((len(emails_from(self.sender)), failed), (1, [self.user]))
-            self.sql(LET_THE_DELAY_PASS)
-        self.assertIn("inboxctl calls done", function.logged())
+        for fault in 500, "lose", "reset", "hang":
+            ses.faults = [fault]
+            for _ in range(2):
+                self.assertFalse(self.commits(user(str(fault))))
+                self.sql(SKIP_DELAY)
+        self.assertEqual((len(self.emails()), self.unknown_calls()), (3, ["500", "lose", "reset", "hang"]))
 
 
 class Node(Calls, Case):
@@ -69,3 +143,17 @@ class Node(Calls, Case):
 
 class Python(Calls, Case):
     pass
+
+
+class Rust(Calls, Case):
+    def start(self, **variables):
+        # With one database connection, a batch's calls follow each other, and could reuse an HTTP connection.
+        settings = {"DATABASE_URL": self.database.url, "LAMBDA_INBOX_EVENT_FILE": "/dev/stdin", "LAMBDA_INBOX_CONNECTIONS": "1"}
+        self.variables = os.environ | settings | variables
+
+    def commits(self, *records):
+        binary = Path(MODULES).parents[2] / "debug" / self.sample.replace("_", "-").replace("welcome", "welcome-email")
+        ended = subprocess.run([binary], input=json.dumps({"Records": records}), env=self.variables, capture_output=True, text=True, check=False)
+        if ended.returncode:
+            self.assertIn("SQS would deliver", ended.stderr)
+        return ended.returncode == 0

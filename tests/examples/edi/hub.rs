@@ -11,7 +11,7 @@ pub(crate) struct Hub {
     log: NamedTempFile,
     log_read: usize,
     // Last, so that it is dropped when nothing uses it any more.
-    world: World,
+    pub(crate) world: World,
 }
 
 /// What became of a record.

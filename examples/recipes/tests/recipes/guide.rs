@@ -216,25 +216,25 @@ async fn a_table_follows_a_topic() -> Result<(), BoxError> {
 
 static SENT: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-async fn send_mail(text: &str, _idempotency_key: &str) -> Result<(), HandlerError> {
+async fn call_webhook(text: &str, _idempotency_key: &str) -> Result<(), HandlerError> {
     tokio::task::yield_now().await;
     SENT.lock().unwrap().push(text.to_owned());
     Ok(())
 }
 
-async fn send(mail: &Message<String>) -> Result<(), HandlerError> {
-    send_mail(&mail.body, &mail.idempotency_key()).await
+async fn notify(event: &Message<String>) -> Result<(), HandlerError> {
+    call_webhook(&event.body, &event.idempotency_key()).await
 }
 
 #[tokio::test]
-async fn a_mail_is_sent_once_on_redis() -> Result<(), BoxError> {
+async fn a_webhook_is_called_once_on_redis() -> Result<(), BoxError> {
     if is_left_out("redis-server") {
         return Ok(());
     }
     let server = Redis::start().await?;
-    let inbox = RedisInbox::builder("mail", server.url()).build()?;
-    let mail = sqs("hello");
-    deliver(inbox.text_handler(send), &[mail.clone(), mail]).await;
+    let inbox = RedisInbox::builder("webhooks", server.url()).build()?;
+    let event = sqs("hello");
+    deliver(inbox.text_handler(notify), &[event.clone(), event]).await;
     assert_eq!(*SENT.lock().unwrap(), ["hello"]);
     Ok(())
 }

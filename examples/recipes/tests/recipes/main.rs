@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod calls;
 mod guide;
 mod orders;
 mod other_client;

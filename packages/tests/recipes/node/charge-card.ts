@@ -1,17 +1,22 @@
-// Charges each order's card once, although the card service has no idempotency keys.
-
 import { createInbox, NotDone } from 'lambda-inbox';
-import * as cards from './cards';
-import { pool } from './payments';
+import { databaseConfig } from 'lambda-inbox/connect';
+import { Pool } from 'pg';
+import { z } from 'zod';
+import { post, search } from './provider';
 
-const inbox = createInbox('payments', pool, { schema: cards.Order, strict: true });
+const Payment = z.object({ attempt_id: z.string(), order_id: z.string(), card: z.string(), amount: z.int() });
+const Charge = z.object({ id: z.string(), status: z.string() });
+const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment, strict: true });
 
-export const handler = inbox.handler(async ({ body: order }, tx) => {
+export const handler = inbox.handler(async ({ body: payment }, tx) => {
+  const request = JSON.stringify({ reference: payment.attempt_id, card: payment.card, amount: payment.amount });
+  const call = async () => Charge.parse(await post('/charges', request, [402]));
   const check = async () => {
-    const found = await cards.find(order.id);
+    const [found] = Charge.array().parse(await search('/charges', payment.attempt_id));
     if (!found) throw new NotDone('no charge found');
     return found;
   };
-  const chargeId = await inbox.once('charge', order.id, () => cards.charge(order), { check });
-  await tx.query('INSERT INTO charge VALUES ($1, $2) ON CONFLICT DO NOTHING', [order.id, chargeId]);
+  const charge = await inbox.once('charge', payment.attempt_id, call, { json: true, check });
+  const row = [payment.attempt_id, payment.order_id, charge.id, charge.status];
+  await tx.query('INSERT INTO charge VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', row);
 });

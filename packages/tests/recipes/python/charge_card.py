@@ -1,21 +1,41 @@
-"""Charges each order's card once, although the card service has no idempotency keys."""
+import json
 
-import cards
 from lambda_inbox import InboxMessage, NotDone, create_inbox
 from lambda_inbox.connect import connect
+from provider import post, search
 from psycopg import Connection
+from pydantic import BaseModel
 
-inbox = create_inbox("payments", connect, schema=cards.Order, strict=True)
+
+class Payment(BaseModel):
+    attempt_id: str
+    order_id: str
+    card: str
+    amount: int
+
+
+class Charge(BaseModel):
+    id: str
+    status: str
+
+
+inbox = create_inbox("payments", connect, schema=Payment, strict=True)
 
 
 @inbox.handler
-def handler(message: InboxMessage[cards.Order], tx: Connection) -> None:
-    order = message.body
+def handler(message: InboxMessage[Payment], tx: Connection) -> None:
+    payment = message.body
+    request = json.dumps({"reference": payment.attempt_id, "card": payment.card, "amount": payment.amount})
 
-    def check() -> str:
-        if found := cards.find(order.id):
-            return found
-        raise NotDone("no charge found")
+    def call() -> dict[str, str]:
+        return Charge(**post("/charges", request, accepted=(402,))).model_dump()
 
-    charge_id = inbox.once("charge", order.id, lambda: cards.charge(order), check=check)
-    tx.execute("INSERT INTO charge VALUES (%s, %s) ON CONFLICT DO NOTHING", [order.id, charge_id])
+    def check() -> dict[str, str]:
+        found = search("/charges", payment.attempt_id)
+        if found == []:
+            raise NotDone("no charge found")
+        return Charge(**found[0]).model_dump()
+
+    charge = inbox.once("charge", payment.attempt_id, call, check=check, json=True)
+    row = [payment.attempt_id, payment.order_id, charge["id"], charge["status"]]
+    tx.execute("INSERT INTO charge VALUES (%s, %s, %s, %s) ON CONFLICT DO NOTHING", row)

@@ -1,0 +1,84 @@
+//! The client of an accounting API that has no idempotency keys, but can search by reference.
+
+use crate::invoice::Invoice;
+use lambda_inbox::{BoxError, CallError, HandlerError, once_json};
+use reqwest::{Client, StatusCode, Url, redirect, retry};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+#[derive(Clone)]
+pub(crate) struct Accounting {
+    http: Client,
+    invoices: Url,
+}
+
+impl Accounting {
+    /// Returns `None` if `ACCOUNTING_URL` is not set.
+    pub(crate) fn from_env() -> Result<Option<Self>, BoxError> {
+        let url = std::env::var("ACCOUNTING_URL").unwrap_or_default();
+        if url.is_empty() {
+            return Ok(None);
+        }
+        let invoices = Url::parse(&format!("{}/invoices", url.trim_end_matches('/')))
+            .ok()
+            .filter(Url::has_host)
+            .ok_or("ACCOUNTING_URL must be a URL, such as http://127.0.0.1:8090")?;
+        let http = Client::builder()
+            .connect_timeout(Duration::from_secs(2))
+            .timeout(Duration::from_secs(7))
+            .pool_max_idle_per_host(0)
+            .redirect(redirect::Policy::none())
+            .retry(retry::never())
+            .build()?;
+        Ok(Some(Self { http, invoices }))
+    }
+
+    /// Creates the invoice unless an earlier delivery has, and returns the API's answer.
+    pub(crate) async fn create_once(
+        &self,
+        supplier: &str,
+        buyer: &str,
+        invoice: &Invoice,
+    ) -> Result<Value, HandlerError> {
+        // Two suppliers may use the same number. JSON keeps the parts apart, whatever they contain.
+        let reference = json!([supplier, buyer, invoice.number]).to_string();
+        let request = json!({
+            "reference": reference,
+            "supplier": supplier,
+            "number": invoice.number,
+            "amount": invoice.amount,
+            "currency": invoice.currency,
+        });
+        let answer = once_json("create-invoice", &reference, self.create(&request))
+            .check(self.find(&reference))
+            .await?;
+        // Otherwise, a different invoice that reuses a number would silently get the first one's answer.
+        if answer["amount"] != invoice.amount || answer["currency"] != invoice.currency {
+            let reason = "the supplier has already used this invoice number with another total";
+            return Err(HandlerError::permanent(reason));
+        }
+        Ok(answer)
+    }
+
+    async fn create(&self, invoice: &Value) -> Result<Value, CallError> {
+        let request = self.http.post(self.invoices.clone()).json(invoice);
+        let response = match request.send().await {
+            Err(error) if error.is_connect() => return Err(CallError::not_done(error)),
+            other => other?,
+        };
+        match response.status() {
+            status if status.is_success() => Ok(response.json().await?),
+            StatusCode::TOO_MANY_REQUESTS => Err(CallError::not_done("the API is busy")),
+            status => Err(format!("status {status}").into()),
+        }
+    }
+
+    /// Only an empty result is `not_done`, because a failed search proves nothing.
+    async fn find(&self, reference: &str) -> Result<Value, CallError> {
+        let mut url = self.invoices.clone();
+        url.query_pairs_mut().append_pair("reference", reference);
+        let response = self.http.get(url).send().await?.error_for_status()?;
+        let found = response.json::<Vec<Value>>().await?.pop();
+        found.ok_or_else(|| CallError::not_done("no invoice found"))
+    }
+}

@@ -1,0 +1,16 @@
+import { createInbox } from 'lambda-inbox';
+import { databaseConfig } from 'lambda-inbox/connect';
+import { Pool } from 'pg';
+import { z } from 'zod';
+import { post } from './provider';
+
+const Loan = z.object({ id: z.string(), company: z.string() });
+const Report = z.object({ score: z.int() });
+const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan, strict: true });
+
+export const handler = inbox.handler(async ({ body: loan }, tx) => {
+  const request = JSON.stringify({ reference: loan.id, company: loan.company });
+  const answer = await inbox.once('report', loan.id, () => post('/reports', request), { json: true });
+  const report = Report.parse(answer);
+  await tx.query('INSERT INTO credit_report VALUES ($1, $2) ON CONFLICT DO NOTHING', [loan.id, report.score]);
+});

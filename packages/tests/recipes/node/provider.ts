@@ -1,0 +1,36 @@
+import { NotDone } from 'lambda-inbox';
+import { Agent, fetch, type RequestInit } from 'undici';
+
+const base = new URL(process.env.PROVIDER_URL ?? '');
+// The statuses with which your provider refuses a request without acting.
+const REFUSED = [400, 401, 403, 404, 422, 429];
+// Opens a new connection for each request.
+const dispatcher = new Agent({ connectTimeout: 2000, pipelining: 0, allowH2: false });
+
+/** Makes the provider act. `accepted` lists the error statuses that are an answer. */
+export async function post(path: string, body: string, accepted: number[] = []): Promise<unknown> {
+  const response = await send(path, { method: 'POST', body }).catch((error) => {
+    throw neverConnected(error.cause) ? new NotDone('cannot connect', { cause: error }) : error;
+  });
+  if (REFUSED.includes(response.status)) throw new NotDone(`status ${response.status}`);
+  if (!response.ok && !accepted.includes(response.status)) throw new Error(`status ${response.status}`);
+  return response.json();
+}
+
+/** Never throws `NotDone`, because a failed search proves nothing. */
+export async function search(path: string, reference: string): Promise<unknown> {
+  const response = await send(`${path}?${new URLSearchParams({ reference })}`);
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return response.json();
+}
+
+function send(path: string, request: RequestInit = {}) {
+  const url = base.href.replace(/\/$/, '') + path;
+  const headers = { 'content-type': 'application/json' };
+  return fetch(url, { ...request, headers, dispatcher, redirect: 'manual', signal: AbortSignal.timeout(7000) });
+}
+
+function neverConnected(error?: NodeJS.ErrnoException): boolean {
+  if (error instanceof AggregateError) return error.errors.every(neverConnected);
+  return error?.syscall === 'connect' || error?.syscall === 'getaddrinfo' || error?.code === 'UND_ERR_CONNECT_TIMEOUT';
+}

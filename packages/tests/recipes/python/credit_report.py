@@ -1,0 +1,23 @@
+import json
+
+from lambda_inbox import InboxMessage, create_inbox
+from lambda_inbox.connect import connect
+from provider import post
+from psycopg import Connection
+from pydantic import BaseModel
+
+
+class Loan(BaseModel):
+    id: str
+    company: str
+
+
+inbox = create_inbox("loans", connect, schema=Loan, strict=True)
+
+
+@inbox.handler
+def handler(message: InboxMessage[Loan], tx: Connection) -> None:
+    loan = message.body
+    request = json.dumps({"reference": loan.id, "company": loan.company})
+    report = inbox.once("report", loan.id, lambda: post("/reports", request), json=True)
+    tx.execute("INSERT INTO credit_report VALUES (%s, %s) ON CONFLICT DO NOTHING", [loan.id, report["score"]])

@@ -1,0 +1,31 @@
+import os
+from typing import Any
+
+import httpx
+from lambda_inbox import NotDone
+
+# The statuses with which your provider refuses a request without acting.
+REFUSED = {400, 401, 403, 404, 422, 429}
+client = httpx.Client(
+    base_url=os.environ["PROVIDER_URL"],
+    timeout=httpx.Timeout(5, connect=2),
+    headers={"Connection": "close"},
+)
+
+
+def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
+    """Makes the provider act. `accepted` lists the error statuses that are an answer."""
+    try:
+        response = client.post(path, content=body, headers={"Content-Type": "application/json"})
+    except (httpx.ConnectError, httpx.ConnectTimeout) as error:
+        raise NotDone("cannot connect") from error
+    if response.status_code in REFUSED:
+        raise NotDone(f"status {response.status_code}")
+    if response.status_code not in accepted:
+        response.raise_for_status()
+    return response.json()
+
+
+def search(path: str, reference: str) -> Any:
+    """Never raises NotDone, because a failed search proves nothing."""
+    return client.get(path, params={"reference": reference}).raise_for_status().json()

@@ -1,0 +1,35 @@
+import asyncio
+import json
+
+from lambda_inbox import InboxMessage, create_inbox
+from lambda_inbox.connect import connect_async
+from provider import post
+from psycopg import AsyncConnection
+from pydantic import BaseModel
+
+
+class Notice(BaseModel):
+    id: str
+    text: str
+    user_ids: set[str]
+
+
+inbox = create_inbox("notices", connect_async, schema=Notice, strict=True)
+
+
+@inbox.handler
+async def handler(message: InboxMessage[Notice], tx: AsyncConnection) -> None:
+    notice = message.body
+    # Above five, use an asynchronous client, because calls could wait in to_thread's own queue.
+    limit = asyncio.Semaphore(4)
+
+    async def notify(user_id: str) -> None:
+        reference = f"{notice.id}/{user_id}"
+        request = json.dumps({"reference": reference, "to": user_id, "text": notice.text})
+        async with limit:
+            await inbox.once("notice", reference, lambda: asyncio.to_thread(post, "/notices", request), json=True)
+
+    for result in await asyncio.gather(*map(notify, notice.user_ids), return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
+    await tx.execute("INSERT INTO sent_notice VALUES (%s) ON CONFLICT DO NOTHING", [notice.id])

@@ -1,0 +1,86 @@
+//! With `ACCOUNTING_URL`, each invoice is also created once in the examples' stand-in provider.
+
+use super::hub::Hub;
+use super::sample::message;
+use lambda_inbox_testkit::consumer::Invocation;
+use lambda_inbox_testkit::event::{Record, event};
+use lambda_inbox_tests::killed_at;
+use std::io::{BufRead, BufReader, Lines};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+const SKIP_DELAY: &str =
+    "UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'";
+
+/// The stand-in exits when its standard input closes.
+struct Api {
+    process: Child,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Api {
+    async fn start() -> (Self, Hub) {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/provider.py");
+        let mut process = Command::new("python3")
+            .args([script, "0"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
+        let url = output.next().unwrap().unwrap();
+        let hub = Hub::open_with(&[("ACCOUNTING_URL", &url)]).await;
+        (Self { process, output }, hub)
+    }
+
+    fn stop_and_count_invoices(mut self) -> usize {
+        self.process.wait().unwrap();
+        self.output.count()
+    }
+}
+
+fn interchange(supplier: &str, control: u32, amount: &str) -> String {
+    let invoices = message(1, "R-1", amount) + &message(2, "R-2", "20.50");
+    format!("UNB+UNOC:3+{supplier}:ZZ+SHOP:ZZ+260105:1030+{control}'{invoices}UNZ+2+{control}'")
+}
+
+async fn stored_ids(hub: &mut Hub) -> Vec<String> {
+    let sql = "SELECT api_answer ->> 'id' FROM accounting_entry ORDER BY number";
+    let rows: Vec<(String,)> = hub.world.rows(sql).await;
+    rows.into_iter().map(|(id,)| id).collect()
+}
+
+#[tokio::test]
+async fn a_kill_between_two_invoices_creates_each_once() {
+    // Before `end_call`, the API has the first invoice, but only the check can find its answer.
+    for (statement, unknown) in [("INSERT INTO accounting_entry", 0), ("end_call", 1)] {
+        let (api, mut hub) = Api::start().await;
+        let record = Record::new(interchange("MILL", 1, "119.00"));
+
+        let hold = hub.world.proxy.hold_before(statement.as_bytes());
+        let first = killed_at(&mut hub.function, &event([record.clone()]), hold.held()).await;
+        assert_eq!(first, Invocation::Crashed);
+        assert_eq!(hub.world.count("lambda_inbox.inbox_call").await, 1);
+        let without_result = "lambda_inbox.inbox_call WHERE result IS NULL";
+        assert_eq!(hub.world.count(without_result).await, unknown);
+
+        hub.world.execute(SKIP_DELAY).await;
+        assert_eq!(hub.deliver([record]).await[0].outcome, "processed");
+        assert_eq!(stored_ids(&mut hub).await, ["invoices-1", "invoices-2"]);
+        assert_eq!(api.stop_and_count_invoices(), 2);
+    }
+}
+
+#[tokio::test]
+async fn two_suppliers_may_share_a_number_but_one_may_not_reuse_it_for_another_total() {
+    let (api, mut hub) = Api::start().await;
+    for supplier in ["MILL", "DAIRY"] {
+        let verdict = hub.send(&interchange(supplier, 1, "119.00")).await;
+        assert_eq!(verdict.outcome, "processed");
+    }
+    let reused = hub.send(&interchange("MILL", 2, "5.00")).await;
+    assert!(reused.reason.contains("already used"), "{reused:?}");
+
+    let expected = [1, 2, 3, 4].map(|number| format!("invoices-{number}"));
+    assert_eq!(stored_ids(&mut hub).await, expected);
+    assert_eq!(api.stop_and_count_invoices(), 4);
+}
