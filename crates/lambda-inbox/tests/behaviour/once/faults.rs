@@ -55,6 +55,16 @@ async fn a_result_that_cannot_be_stored_at_first_is_returned_and_stored_afterwar
 }
 
 #[tokio::test]
+async fn a_result_that_can_never_be_stored_does_not_hold_up_the_response() {
+    let (world, provider) = (World::new().await, Provider::default());
+    let proxy = world.proxy().await;
+    let service = provider.consumer(world.inbox_behind(&proxy), false);
+    let _faults = [(); 4].map(|()| proxy.cut_before(b"end_call"));
+    assert_eq!(world.deliver(&service, MINUTE, one("a")).await, Ok(vec![]));
+    assert_eq!(world.calls().await, "a=?");
+}
+
+#[tokio::test]
 async fn a_handler_that_cancels_once_during_a_query_leaves_no_unknown_outcome() {
     for (query, expected) in [("begin_call", ""), ("end_call", "a=ch_a")] {
         let (world, provider) = (World::new().await, Provider::default());
@@ -165,7 +175,12 @@ async fn an_attempt_that_waited_too_long_for_the_standby_is_deleted_when_the_sta
             .await;
         world.sql("SELECT pg_reload_conf()").await;
     };
-    let (answer, ()) = tokio::join!(invoke(&service, MINUTE, one("a")), release);
+    let delivery = async {
+        let answer = invoke(&service, MINUTE, one("a")).await;
+        assert!(proxy.connections() >= 1 + 2 + 3, "the function gave up");
+        answer
+    };
+    let (answer, ()) = tokio::join!(delivery, release);
     assert_eq!(answer, Ok(vec!["a".to_owned()]));
     assert!(provider.charges().is_empty());
     assert_eq!(world.calls().await, "");

@@ -1,13 +1,15 @@
 //! The time limit does not interrupt calls. Only the handlers move the function's clock.
 
-use crate::support::clock::with_a_still_clock;
-use crate::support::{MINUTE, World, invoke};
+use crate::support::clock::{take_in_transaction, with_a_still_clock};
+use crate::support::{MINUTE, World, invoke, one};
 use lambda_inbox::Outcome::{Failed, NotStarted, Processed};
 use lambda_inbox::sqlx::PgConnection;
-use lambda_inbox::{HandlerError, Message, Outcome, once};
+use lambda_inbox::{HandlerError, Message, Outcome, handler_fn, once};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::json;
-use tokio::time::advance;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{advance, timeout};
 
 /// Takes a percentage of the function's timeout, in steps that are shorter than the settle margin.
 async fn take(percent: u32) {
@@ -112,4 +114,49 @@ async fn a_call_that_never_ends_is_stopped_at_the_end_of_handler_time() {
     let outcomes = with_a_still_clock(deliver(&world, &[(0, &[0, 200]), (1, &[0])], 1)).await;
     assert_eq!(outcomes, [Failed, NotStarted]);
     assert_eq!(world.calls().await, "0.0=?");
+}
+
+#[tokio::test]
+async fn a_call_is_not_made_if_recording_it_has_used_up_its_time() {
+    let world = World::new().await;
+    let work = async {
+        let first = async {
+            take(20).await;
+            Ok("ok".to_owned())
+        };
+        once("call", "a", first).await?;
+        let second = once("call", "b", super::never()).into_future();
+        tokio::join!(second, advance(MINUTE / 2)).0?;
+        Ok(())
+    };
+    let (outcome, reason) = with_a_still_clock(world.run(work)).await;
+    assert_eq!(outcome, Failed);
+    assert!(reason.contains("after recording it"), "{reason}");
+    assert_eq!(world.calls().await, "a=ok");
+}
+
+#[tokio::test]
+async fn a_query_without_a_response_is_repeated_after_half_of_a_short_timeout() {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    let hold = Arc::new(proxy.hold_before(b"end_call"));
+    let handler = handler_fn(async move |_: &Message<String>, tx| {
+        take_in_transaction(Duration::ZERO, tx).await?;
+        let call = once("call", "a", async { Ok("ok".to_owned()) });
+        let wait = async {
+            hold.held().await;
+            advance(TIMEOUT.mul_f64(0.51)).await;
+        };
+        tokio::join!(timeout(TIMEOUT.mul_f64(0.55), call), wait).0??;
+        Ok::<_, HandlerError>(())
+    });
+    let service = world
+        .inbox_behind(&proxy)
+        .build()
+        .unwrap()
+        .text_handler(handler);
+    let failed = with_a_still_clock(invoke(&service, TIMEOUT, one("a"))).await;
+    assert_eq!(failed, Ok(vec![]));
+    assert_eq!(world.calls().await, "a=ok");
 }
