@@ -8,6 +8,8 @@ from test_existing import MANUAL, Case, block_with
 SECTION = MANUAL.partition("## A CDK app")[2]
 USERS_CREDENTIALS = "export AWS_PROFILE=production AWS_SESSION_TOKEN=production AWS_SHARED_CREDENTIALS_FILE=production"
 REFUSE_CREDENTIALS = "if (Object.values(process.env).includes('production')) throw new Error('the app sees the credentials');"
+# CDK deletes the code of this bucket's custom resource when it exits.
+BUCKET = "new cdk.aws_s3.Bucket(stack, 'Receipts', { autoDeleteObjects: true, removalPolicy: cdk.RemovalPolicy.DESTROY });"
 
 
 class GeneratedCdk(Case):
@@ -16,7 +18,7 @@ class GeneratedCdk(Case):
         self.shell(f"node {ROOT}/packages/node/cli/main.js init shop --tool cdk --language {language.lower()} --from {ROOT}")
         self.folder /= "shop"
         self.assertIn('"A CDK app"', (self.folder / "README.md").read_text())
-        self.write({"app.ts": (self.folder / "app.ts").read_text() + REFUSE_CREDENTIALS})
+        self.write({"app.ts": (self.folder / "app.ts").read_text() + REFUSE_CREDENTIALS + BUCKET})
         build, test = re.findall(rf"(?m)^\| {language}.*? \| `(.*)` \|", SECTION)
         self.assertIn("1 passed", self.shell("\n".join([USERS_CREDENTIALS, setup, build, block_with("cdk synth"), test])))
         self.assertFalse((self.folder / "cdk.context.json").exists())

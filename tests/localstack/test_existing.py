@@ -4,6 +4,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import unittest
 from urllib.parse import urlsplit
 
@@ -56,6 +57,8 @@ class QuickToolOnExistingProject(Case):
             {
                 "template.yml": (ROOT / "tests/localstack/templates/warehouse.yml").read_text(),
                 "before.yaml": block_with("shop-orders"),
+                "describe.py": "import boto3\nboto3.client('secretsmanager').describe_secret(SecretId="
+                "'arn:aws:secretsmanager:us-east-1:444455556666:secret:shop/database-Zx81Qp')",
                 "app.py": "import os, tax, units\ndef handler(*_): return {**os.environ, 'layers': [tax.RATE, units.NAME]}",
                 "app.mjs": "import box from 'box';\nexport const handler = async () => box;",
                 "common/python/tax.py": "RATE = 7",
@@ -69,19 +72,21 @@ class QuickToolOnExistingProject(Case):
                     inbox-stack invoke us-east-1-East >/dev/null
                     inbox-stack invoke packer
                     inbox-stack invoke picker >picker.json
+                    "$1" describe.py
                     echo "$EastQueue"
                     printf %s "$DATABASE_URL" >url
                 """,
             }
         )
         options = "--before before.yaml --parameter 'QueueArn={OrdersArn}' --parameter Sites=East,West --region us-east-1"
-        output = self.shell(f"{TOOL} {options} sh -e test.sh")
+        output = self.shell(f"{TOOL} {options} sh -e test.sh {sys.executable}")
         self.assertRegex(output, '(?s)"deleted".*"deleted".*a box from the layer.*the output wins')
         # Whether LocalStack can create the state machine depends on its Python.
         self.assertCountEqual(
-            re.findall(r"Leaving out (?!Restock)(\w+),", output),
+            re.findall(r"Leaving out (?!Restock)(\w+), because (?!no policy)", output),
             ["Scanner", "Shelves", "Portal", "PickerChanges", "Forwarder", "ScannerRetries", "Scans"],
         )
+        self.assertIn("Leaving out PickerRole, because no policy", output)
         self.assertEqual(output.count("layer:Profiler:4"), 1)
         self.assertRegex(output, r"warning: Picker\S+CARRIER .*carrier-url.*--before")
         self.assertIn("only an output names the migration", output)
@@ -97,6 +102,7 @@ class QuickToolOnExistingProject(Case):
             "SHARED_URL": url.geturl(),
             "BY_ARN": url.geturl(),
             "BY_VERSION": url.geturl(),
+            "ARN_PART": "left-out-Scanner",
             "RANGES": "10.0.0.0/24 10.0.1.0/24",
             "INSTANCE": f"{url.username} {url.path[1:]} {url.port}",
             "CLUSTER": f"{url.path[1:]} {url.hostname}",
@@ -126,6 +132,7 @@ class ToolOnExistingProject(Case):
             (template(Events=foreign_queue), "PickerOrders.*returns.*--before"),
             (template(Description=absent_secret), "Picker.*secret:depot-Ab12Cd.*--before"),
             (template(Policies=[{"Statement": [{"Effect": "Permit", "Action": "*", "Resource": "*"}]}]), "PickerRole.*Malformed"),
+            (template(Policies=["arn:aws:iam::aws:policy/AmazonSQSFulAccess"]), "PickerRole.*AmazonSQSFulAccess"),
             (template(Timeout=31), r"PickerOrders.*\(31 s\).*visibility timeout \(30 s\)"),
             (template(PackageType="Image", Runtime=None, Handler=None), ".*consumer Picker was left out"),
         ]:

@@ -19,6 +19,8 @@ class QuickToolInstallation(Case):
 class ToolInstallation(Case):
     def test_the_newest_python(self):
         runtimes = subprocess.check_output([ROOT / "scripts/dev/runtimes", "newest"], text=True).strip()
-        self.shell(f"{runtimes}/bin/python3 -m venv .venv; .venv/bin/pip install --no-compile git+file://{ROOT}#subdirectory=localstack/tool")
+        self.shell(
+            f"{runtimes}/bin/python3 -m venv .venv; .venv/bin/pip install --no-compile git+file://{ROOT}#subdirectory=localstack/tool"
+        )
         self.write({"template.json": template()})
         self.assertIn('"deleted"', self.shell(f".venv/bin/{TOOL} {SEND}"))

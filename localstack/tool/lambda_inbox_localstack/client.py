@@ -43,7 +43,10 @@ def wait(message_id: str, timeout: float) -> dict[str, Any]:
                 return {"messageId": message_id, "result": event, "receives": position}
         if time.monotonic() > until:
             needed = "a DLQ, and that the handler returns" if events else "an enabled event source mapping"
-            raise Failure(f"{message_id} has no result after {timeout:g} s and {len(events)} receives. Check that its queue has {needed}.")
+            raise Failure(
+                f"{message_id} has no result after {timeout:g} s and {len(events)} receives. Check that its queue has {needed}. "
+                "If the queue has DelaySeconds or a batching window, raise --timeout."
+            )
         time.sleep(0.05)
 
 

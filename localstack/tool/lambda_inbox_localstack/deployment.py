@@ -54,6 +54,8 @@ def _choose(declared: dict[str, Any], given: dict[str, str]) -> dict[str, str]:
 def deploy(templates: dict[str, Template], parameters: dict[str, dict[str, str]], database: dict[str, str]) -> dict[str, str]:
     """Deploys the stacks in order. Returns their outputs, and the URL of each queue under its logical ID."""
     login = {name: value for name, value in database.items() if name != "url"} | {"port": int(database["port"])}
+    # Existing tests may pass {dbname} as the secret's name.
+    _aws("secretsmanager").create_secret(Name=database["dbname"], SecretString=json.dumps(login))
     values = database | {
         "secret": _aws("secretsmanager").create_secret(Name=DATABASE_SECRET, SecretString=json.dumps(login))["ARN"],
         "topic": _aws("sns").create_topic(Name="local-alarms")["TopicArn"],

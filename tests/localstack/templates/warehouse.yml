@@ -43,6 +43,7 @@ Resources:
           INSTANCE: !Sub "{{resolve:secretsmanager:${Attached}:SecretString:username}} {{resolve:secretsmanager:${Password}:SecretString:dbname}} ${Instance.Endpoint.Port}"
           BY_ARN: "{{resolve:secretsmanager:arn:aws:secretsmanager:us-east-1:444455556666:secret:shop/database-Zx81Qp}}"
           BY_VERSION: "{{resolve:secretsmanager:shop/database:SecretString:::5f0c1c3e-7a11-4b62-9d30-2c6e8f4a9b17}}"
+          ARN_PART: !Select [5, !Split [":", !Ref Scanner]]
           RANGES: !Join [" ", !Cidr [172.20.0.0/16, 2, 8]]
           ESCAPED: !Sub "${!user} ${!stage.name}"
           SCHEMA: !Sub "{{resolve:secretsmanager:${Password}:SecretString:schema}}"

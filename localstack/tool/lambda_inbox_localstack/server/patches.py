@@ -75,8 +75,7 @@ def resolve_vpc_id(*_: object) -> str:
     return "vpc-00000000"
 
 
-@patch(SecretsmanagerProvider.get_secret_value)
-def get_secret_value(original: Callable, secrets: Any, context: Any, request: dict) -> Any:
+def find_secret(original: Callable, secrets: Any, context: Any, request: dict) -> Any:
     """Falls back to the name, because a secret from --before can't have the account, suffix or version ID of the real one."""
     try:
         return original(secrets, context, request)
@@ -86,6 +85,10 @@ def get_secret_value(original: Callable, secrets: Any, context: Any, request: di
             with suppress(ServiceException):
                 return original(secrets, context, {"SecretId": candidate, "VersionStage": request.get("VersionStage")})
         raise
+
+
+patch(SecretsmanagerProvider.get_secret_value)(find_secret)
+patch(SecretsmanagerProvider.describe_secret)(find_secret)
 
 
 # The ID is a dummy value if it comes from a missing export or a resource that was left out.

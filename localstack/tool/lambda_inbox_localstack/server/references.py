@@ -18,9 +18,7 @@ from localstack.utils.patch import patch
 
 from .. import BEFORE_HINT, Failure
 from . import stack
-
-# Long enough to select a subnet for any Availability Zone.
-DUMMY_LIST = ",".join(["unknown"] * 6)
+from .resources import LEFT_OUT
 
 
 class Executor(ChangeSetModelExecutor):
@@ -39,8 +37,16 @@ class Executor(ChangeSetModelExecutor):
             stack.report(f"warning: {_location(node)} lacks its value, because no stack exports {export}. {BEFORE_HINT}")
             # LocalStack drops the value, so these functions and policies would fail with a misleading error.
             if re.search("/Fn::(Split|Sub)/|/PolicyDocument/", node.scope):
-                value.after = DUMMY_LIST if "/Fn::Select/" in node.scope else "unknown"
+                value.after = "unknown"
         return value
+
+    def visit_node_intrinsic_function_fn_select(self, node: Any) -> Any:
+        """A dummy value has fewer parts than the ARN or list that it replaces."""
+        match self.visit(node.arguments).after:
+            case [index, list(parts)] if str(index).isdigit() and int(index) >= len(parts):
+                if dummy := re.search(rf"{LEFT_OUT}\w+|unknown", str(parts)):
+                    return PreprocEntityDelta(after=dummy[0])
+        return super().visit_node_intrinsic_function_fn_select(node)
 
     def visit_node_intrinsic_function_fn_equals(self, node: Any) -> Any:
         """CloudFormation compares strings, so an unquoted true in YAML equals a parameter's "true"."""
