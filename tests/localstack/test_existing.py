@@ -132,7 +132,7 @@ class ToolOnExistingProject(Case):
             (template(Events=foreign_queue), "PickerOrders.*returns.*--before"),
             (template(Description=absent_secret), "Picker.*secret:depot-Ab12Cd.*--before"),
             (template(Policies=[{"Statement": [{"Effect": "Permit", "Action": "*", "Resource": "*"}]}]), "PickerRole.*Malformed"),
-            (template(Policies=["arn:aws:iam::aws:policy/AmazonSQSFulAccess"]), "PickerRole.*AmazonSQSFulAccess"),
+            (template(Policies=["arn:aws:iam::aws:policy/AmazonQueueAccess"]), "PickerRole.*AmazonQueueAccess"),
             (template(Timeout=31), r"PickerOrders.*\(31 s\).*visibility timeout \(30 s\)"),
             (template(PackageType="Image", Runtime=None, Handler=None), ".*consumer Picker was left out"),
         ]:

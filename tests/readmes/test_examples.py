@@ -37,7 +37,9 @@ class Examples(unittest.TestCase):
 
     def assert_runs(self, clone, example):
         self.addCleanup(subprocess.run, ["../db", "stop"], cwd=example)
-        commands, expected = re.search(r"(?s)## Run it\n.*?```bash\n(.*?)```.*?```text\n(.*?)```", (example / "README.md").read_text()).groups()
+        commands, expected = re.search(
+            r"(?s)## Run it\n.*?```bash\n(.*?)```.*?```text\n(.*?)```", (example / "README.md").read_text()
+        ).groups()
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         ended = subprocess.run(["bash", "-ec", commands], cwd=clone, env=VARIABLES, check=False, **streams)
         self.assertEqual(ended.returncode, 0, ended.stdout[-5000:])

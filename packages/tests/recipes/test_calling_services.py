@@ -153,7 +153,9 @@ class Rust(Calls, Case):
 
     def commits(self, *records):
         binary = Path(MODULES).parents[2] / "debug" / self.sample.replace("_", "-").replace("welcome", "welcome-email")
-        ended = subprocess.run([binary], input=json.dumps({"Records": records}), env=self.variables, capture_output=True, text=True, check=False)
+        ended = subprocess.run(
+            [binary], input=json.dumps({"Records": records}), env=self.variables, capture_output=True, text=True, check=False
+        )
         if ended.returncode:
             self.assertIn("SQS would deliver", ended.stderr)
         return ended.returncode == 0

@@ -87,7 +87,8 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
     if kind.startswith("AWS::EC2::"):
         return leave_out(None)
     # LocalStack enforces no policy, but rejects one that has a dummy value instead of an ARN, or that only a real account has.
-    if kind.startswith("AWS::IAM::") and re.search(rf"{LEFT_OUT}|\bunknown\b|NoSuchEntity(?!.*:aws:policy/)", str(event.message)):
+    cause = f"{properties.get('ManagedPolicyArns')} {event.message}"
+    if kind.startswith("AWS::IAM::") and re.search(rf"{LEFT_OUT}|\bunknown\b|NoSuchEntity(?!.*:aws:policy/)", cause):
         stack.report(f"Leaving out {name}, because no policy is enforced here, and LocalStack rejected it ({event.message}).")
         return substitute(f"{LEFT_OUT}{name}", {"Arn": f"arn:aws:iam::000000000000:role/{name}"})
     if not kind.startswith(ESSENTIAL):
