@@ -2,9 +2,13 @@
 
 use crate::invoice::Invoice;
 use lambda_inbox::{BoxError, CallError, HandlerError, once_json};
-use reqwest::{Client, StatusCode, Url, redirect, retry};
+use lambda_inbox_edi::Party;
+use reqwest::{Client, Url, redirect, retry};
 use serde_json::{Value, json};
 use std::time::Duration;
+
+/// The statuses with which the API refuses a request without acting.
+const REFUSED: [u16; 6] = [400, 401, 403, 404, 422, 429];
 
 #[derive(Clone)]
 pub(crate) struct Accounting {
@@ -36,15 +40,18 @@ impl Accounting {
     /// Creates the invoice unless an earlier delivery has, and returns the API's answer.
     pub(crate) async fn create_once(
         &self,
-        supplier: &str,
-        buyer: &str,
+        supplier: &Party,
+        buyer: &Party,
         invoice: &Invoice,
     ) -> Result<Value, HandlerError> {
+        // The routing addresses are omitted, because a resend may come from another department.
+        let supplier = [supplier.id(), supplier.qualifier()];
+        let buyer = [buyer.id(), buyer.qualifier()];
         // Two suppliers may use the same number. JSON keeps the parts apart, whatever they contain.
         let reference = json!([supplier, buyer, invoice.number]).to_string();
         let request = json!({
             "reference": reference,
-            "supplier": supplier,
+            "supplier": supplier.join(":"),
             "number": invoice.number,
             "amount": invoice.amount,
             "currency": invoice.currency,
@@ -53,8 +60,10 @@ impl Accounting {
             .check(self.find(&reference))
             .await?;
         // Otherwise, a different invoice that reuses a number would silently get the first one's answer.
-        if answer["amount"] != invoice.amount || answer["currency"] != invoice.currency {
-            let reason = "the supplier has already used this invoice number with another total";
+        if number(&answer["amount"]) != invoice.amount.parse().ok()
+            || answer["currency"] != invoice.currency
+        {
+            let reason = "the API has another total, so this invoice number was already used";
             return Err(HandlerError::permanent(reason));
         }
         Ok(answer)
@@ -68,7 +77,9 @@ impl Accounting {
         };
         match response.status() {
             status if status.is_success() => Ok(response.json().await?),
-            StatusCode::TOO_MANY_REQUESTS => Err(CallError::not_done("the API is busy")),
+            status if REFUSED.contains(&status.as_u16()) => {
+                Err(CallError::not_done(format!("status {status}")))
+            }
             status => Err(format!("status {status}").into()),
         }
     }
@@ -78,7 +89,16 @@ impl Accounting {
         let mut url = self.invoices.clone();
         url.query_pairs_mut().append_pair("reference", reference);
         let response = self.http.get(url).send().await?.error_for_status()?;
-        let found = response.json::<Vec<Value>>().await?.pop();
-        found.ok_or_else(|| CallError::not_done("no invoice found"))
+        for found in response.json::<Vec<Value>>().await? {
+            if found.get("reference").ok_or("a result has no reference")? == reference {
+                return Ok(found);
+            }
+        }
+        Err(CallError::not_done("no invoice found"))
     }
+}
+
+/// Reads an amount for a comparison only. An API may return `"119.00"` as `119`.
+fn number(amount: &Value) -> Option<f64> {
+    amount.as_f64().or_else(|| amount.as_str()?.parse().ok())
 }

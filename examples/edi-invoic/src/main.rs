@@ -1,4 +1,4 @@
-//! Processes each EDIFACT INVOIC exactly once, no matter how often a partner sends it.
+//! Processes each EDIFACT interchange of invoices exactly once, no matter how often a partner sends it.
 //!
 //! A resent interchange has a new MessageId and may have different line endings, so the key is the
 //! interchange's own identity: its sender, receiver and control reference. A message with the same
@@ -38,19 +38,19 @@ async fn save_invoices(
         let reason = "this is a test interchange (UNB 0035); INVOIC_ACCEPT_TEST=1 books it";
         return Err(HandlerError::permanent(reason));
     }
-    let sender = format_party(header.sender());
-    let receiver = format_party(header.receiver());
     for invoice in invoice::read_all(&message.body).map_err(HandlerError::permanent)? {
         let insert = match accounting {
             Some(accounting) => {
-                let answer = accounting.create_once(&sender, &receiver, &invoice).await?;
+                let answer = accounting
+                    .create_once(header.sender(), header.receiver(), &invoice)
+                    .await?;
                 sqlx::query(INSERT_WITH_ANSWER).bind(answer.to_string())
             }
             None => sqlx::query(INSERT),
         };
         insert
-            .bind(&sender)
-            .bind(&receiver)
+            .bind(format_party(header.sender()))
+            .bind(format_party(header.receiver()))
             .bind(header.control())
             .bind(invoice.number)
             .bind(invoice.amount)

@@ -17,6 +17,7 @@ struct Payment {
 #[derive(Deserialize, Serialize)]
 struct Charge {
     id: String,
+    reference: String,
     status: String,
 }
 
@@ -29,7 +30,8 @@ async fn main() -> Result<(), BoxError> {
         let request = json!({ "reference": id, "card": payment.card, "amount": payment.amount });
         let charge: Charge = once_json("charge", id, provider.post("/charges", &request, &[402]))
             .check(async {
-                let found = provider.search("/charges", id).await?.pop();
+                let charges: Vec<Charge> = provider.search("/charges", id).await?;
+                let found = charges.into_iter().find(|charge| charge.reference == *id);
                 found.ok_or_else(|| CallError::not_done("no charge found"))
             })
             .await?;

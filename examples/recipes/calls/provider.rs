@@ -30,7 +30,7 @@ impl Provider {
         Ok(Self { http, url })
     }
 
-    /// Makes the provider act. `accepted` lists the error statuses that are an answer.
+    /// Returns the JSON body if the status is 2xx or in `accepted`.
     pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -45,13 +45,15 @@ impl Provider {
             other => other?,
         };
         let status = response.status();
-        if REFUSED.contains(&status.as_u16()) {
-            return Err(CallError::not_done(format!("status {status}")));
+        if status.is_success() || accepted.contains(&status.as_u16()) {
+            let body = response.text().await?;
+            let json = if body.is_empty() { "null" } else { &body };
+            Ok(serde_json::from_str(json)?)
+        } else if REFUSED.contains(&status.as_u16()) {
+            Err(CallError::not_done(format!("status {status}")))
+        } else {
+            Err(format!("status {status}").into())
         }
-        if !status.is_success() && !accepted.contains(&status.as_u16()) {
-            return Err(format!("status {status}").into());
-        }
-        Ok(response.json().await?)
     }
 
     /// Never returns `not_done`, because a failed search proves nothing.

@@ -3,7 +3,7 @@
 pub mod provider;
 
 use futures_util::future::join_all;
-use lambda_inbox::{BoxError, Inbox, Message, handler_fn, once_json, sqlx};
+use lambda_inbox::{BoxError, Inbox, Message, handler_fn, once, sqlx};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -26,8 +26,11 @@ async fn main() -> Result<(), BoxError> {
             let reference = format!("{}/{user_id}", notice.id);
             let request = json!({ "reference": reference, "to": user_id, "text": notice.text });
             let _permit = limit.acquire().await;
-            let call = provider.post::<Value>("/notices", &request, &[]);
-            once_json("notice", reference, call).await
+            let call = async {
+                provider.post::<Value>("/notices", &request, &[]).await?;
+                Ok(String::new())
+            };
+            once("notice", reference, call).await
         });
         for result in join_all(calls).await {
             result?;

@@ -45,7 +45,7 @@ class Service(ThreadingHTTPServer):
 
 
 class Provider(Service):
-    """Acts as often as it is asked to, and declines the card "expired"."""
+    """Acts as often as it is asked to, declines the card "expired", and searches by prefix."""
 
     def __init__(self, test: unittest.TestCase) -> None:
         self.created: list[dict] = []
@@ -56,12 +56,12 @@ class Provider(Service):
 
     def act(self, request: BaseHTTPRequestHandler, body: bytes) -> Response:
         if request.command == "GET":
-            wanted = parse_qs(urlsplit(request.path).query)["reference"]
-            return 200, json.dumps([item for item in self.created if item["reference"] in wanted]).encode()
+            (wanted,) = parse_qs(urlsplit(request.path).query)["reference"]
+            return 200, json.dumps([item for item in self.created if item["reference"].startswith(wanted)]).encode()
         item = json.loads(body) | {"id": f"id-{len(self.created)}", "score": 700 + len(self.created), "history": "x" * 5000}
         status, item["status"] = (402, "declined") if item.get("card") == "expired" else (200, "paid")
         self.created.append(item)
-        return status, json.dumps(item).encode()
+        return (202, b"") if request.path == "/notices" else (status, json.dumps(item).encode())
 
 
 class SesProxy(Service):

@@ -78,6 +78,15 @@ class Calls:
         rows = self.sql("SELECT attempt_id, charge_id FROM charge").fetchall()
         self.assertCountEqual(rows, [(charge["reference"], charge["id"]) for charge in cards.created])
 
+    def test_a_check_does_not_take_a_charge_with_a_similar_reference(self):
+        cards = self.provider_for("charge_card")
+        cards.faults = [None, 500]
+        cards.start()
+        self.assertEqual([self.commits(payment(id)) for id in ("a-72", "a-7")], [True, False])
+        self.sql(SKIP_DELAY)
+        self.assertTrue(self.commits(payment("a-7")))
+        self.assertEqual(cards.references(), ["a-72", "a-7"])
+
     def test_a_second_card_is_charged_after_a_decline(self):
         cards = self.provider_for("charge_card")
         cards.start()

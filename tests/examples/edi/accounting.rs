@@ -82,5 +82,8 @@ async fn two_suppliers_may_share_a_number_but_one_may_not_reuse_it_for_another_t
 
     let expected = [1, 2, 3, 4].map(|number| format!("invoices-{number}"));
     assert_eq!(stored_ids(&mut hub).await, expected);
+
+    let rerouted = interchange("MILL", 3, "119").replace("MILL:ZZ", "MILL:ZZ:SALES");
+    assert_eq!(hub.send(&rerouted).await.outcome, "processed");
     assert_eq!(api.stop_and_count_invoices(), 4);
 }

@@ -5,14 +5,15 @@ import { z } from 'zod';
 import { post, search } from './provider';
 
 const Payment = z.object({ attempt_id: z.string(), order_id: z.string(), card: z.string(), amount: z.int() });
-const Charge = z.object({ id: z.string(), status: z.string() });
+const Charge = z.object({ id: z.string(), reference: z.string(), status: z.string() });
 const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment, strict: true });
 
 export const handler = inbox.handler(async ({ body: payment }, tx) => {
   const request = JSON.stringify({ reference: payment.attempt_id, card: payment.card, amount: payment.amount });
   const call = async () => Charge.parse(await post('/charges', request, [402]));
   const check = async () => {
-    const [found] = Charge.array().parse(await search('/charges', payment.attempt_id));
+    const charges = Charge.array().parse(await search('/charges', payment.attempt_id));
+    const found = charges.find((charge) => charge.reference === payment.attempt_id);
     if (!found) throw new NotDone('no charge found');
     return found;
   };

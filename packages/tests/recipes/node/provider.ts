@@ -7,14 +7,14 @@ const REFUSED = [400, 401, 403, 404, 422, 429];
 // Opens a new connection for each request.
 const dispatcher = new Agent({ connectTimeout: 2000, pipelining: 0, allowH2: false });
 
-/** Makes the provider act. `accepted` lists the error statuses that are an answer. */
+/** Returns the JSON body if the status is 2xx or in `accepted`. */
 export async function post(path: string, body: string, accepted: number[] = []): Promise<unknown> {
   const response = await send(path, { method: 'POST', body }).catch((error) => {
     throw neverConnected(error.cause) ? new NotDone('cannot connect', { cause: error }) : error;
   });
-  if (REFUSED.includes(response.status)) throw new NotDone(`status ${response.status}`);
-  if (!response.ok && !accepted.includes(response.status)) throw new Error(`status ${response.status}`);
-  return response.json();
+  if (response.ok || accepted.includes(response.status)) return JSON.parse((await response.text()) || 'null');
+  const reason = `status ${response.status}`;
+  throw REFUSED.includes(response.status) ? new NotDone(reason) : new Error(reason);
 }
 
 /** Never throws `NotDone`, because a failed search proves nothing. */

@@ -13,7 +13,10 @@ export const handler = inbox.handler(async ({ body: notice }, tx) => {
   const calls = [...new Set(notice.user_ids)].map((userId) => {
     const reference = `${notice.id}/${userId}`;
     const request = JSON.stringify({ reference, to: userId, text: notice.text });
-    return limit(() => inbox.once('notice', reference, () => post('/notices', request), { json: true }));
+    const call = async () => {
+      await post('/notices', request);
+    };
+    return limit(() => inbox.once('notice', reference, call));
   });
   for (const result of await Promise.allSettled(calls)) {
     if (result.status === 'rejected') throw result.reason;

@@ -16,6 +16,7 @@ class Payment(BaseModel):
 
 class Charge(BaseModel):
     id: str
+    reference: str
     status: str
 
 
@@ -31,10 +32,10 @@ def handler(message: InboxMessage[Payment], tx: Connection) -> None:
         return Charge(**post("/charges", request, accepted=(402,))).model_dump()
 
     def check() -> dict[str, str]:
-        found = search("/charges", payment.attempt_id)
-        if found == []:
-            raise NotDone("no charge found")
-        return Charge(**found[0]).model_dump()
+        for found in search("/charges", payment.attempt_id):
+            if found["reference"] == payment.attempt_id:
+                return Charge(**found).model_dump()
+        raise NotDone("no charge found")
 
     charge = inbox.once("charge", payment.attempt_id, call, check=check, json=True)
     row = [payment.attempt_id, payment.order_id, charge["id"], charge["status"]]

@@ -14,16 +14,15 @@ client = httpx.Client(
 
 
 def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
-    """Makes the provider act. `accepted` lists the error statuses that are an answer."""
+    """Returns the JSON body if the status is 2xx or in `accepted`."""
     try:
         response = client.post(path, content=body, headers={"Content-Type": "application/json"})
     except (httpx.ConnectError, httpx.ConnectTimeout) as error:
         raise NotDone("cannot connect") from error
-    if response.status_code in REFUSED:
-        raise NotDone(f"status {response.status_code}")
-    if response.status_code not in accepted:
-        response.raise_for_status()
-    return response.json()
+    if response.is_success or response.status_code in accepted:
+        return response.json() if response.content else None
+    reason = f"status {response.status_code}"
+    raise NotDone(reason) if response.status_code in REFUSED else RuntimeError(reason)
 
 
 def search(path: str, reference: str) -> Any:

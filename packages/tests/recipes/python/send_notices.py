@@ -20,14 +20,18 @@ inbox = create_inbox("notices", connect_async, schema=Notice, strict=True)
 @inbox.handler
 async def handler(message: InboxMessage[Notice], tx: AsyncConnection) -> None:
     notice = message.body
-    # Above five, use an asynchronous client, because calls could wait in to_thread's own queue.
+    # For more than five concurrent calls, use an asynchronous client, because they could wait in to_thread's own queue.
     limit = asyncio.Semaphore(4)
 
     async def notify(user_id: str) -> None:
         reference = f"{notice.id}/{user_id}"
         request = json.dumps({"reference": reference, "to": user_id, "text": notice.text})
+
+        async def call() -> None:
+            await asyncio.to_thread(post, "/notices", request)
+
         async with limit:
-            await inbox.once("notice", reference, lambda: asyncio.to_thread(post, "/notices", request), json=True)
+            await inbox.once("notice", reference, call)
 
     for result in await asyncio.gather(*map(notify, notice.user_ids), return_exceptions=True):
         if isinstance(result, BaseException):
