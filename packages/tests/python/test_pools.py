@@ -158,6 +158,29 @@ class Pools(Existing):
                 wire.lead_to(self.database.url)
                 self.assert_full(function)
 
+    def test_connections_to_a_reader_that_are_still_opening_during_a_drain_cost_no_message(self):
+        async def make_read_only(connection):
+            await connection.execute("SET default_transaction_read_only = on")
+            await connection.commit()
+
+        async def configure(connection):
+            """Each connection but the first is ready only when the inbox has closed the previous one, and waits for another."""
+            opened.append(connection)
+            if index := len(opened) - 1:
+                if index <= pool.num_workers:
+                    await make_read_only(connection)
+                while not pool.closed and not (opened[index - 1].closed and pool.get_stats()["requests_waiting"]):
+                    await asyncio.sleep(0.01)
+
+        opened = []
+        pool = psycopg_pool.AsyncConnectionPool(self.database.url, min_size=4, configure=configure, open=False)
+        self.addCleanup(close, pool)
+        function = function_of(create_inbox("payments", pool), lambda: pool, is_async=True)
+        self.assertTrue(self.is_processed(function, 0, seconds=60))
+        run_on_loop(make_read_only(opened[0]), None)
+        # A first delivery would get twice as many tries.
+        self.assertEqual(self.send(function, record("[0, 0]", receives=2), seconds=60).outcomes, ["processed"])
+
     def test_after_a_handler_is_stopped_while_it_holds_or_waits_for_a_connection(self):
         for name, function, _ in self.functions():
             with self.subTest(name):
