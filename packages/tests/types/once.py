@@ -48,6 +48,13 @@ plain: Inbox[Any, Any, Literal[False]] = inbox
 typed: TypedInbox[Any, Any, Literal[False]] = inbox
 
 
+def use_fake(fake: FakeInbox) -> None:
+    """This variable's type is inferred from create_inbox."""
+    global inbox
+    inbox = fake
+    inbox = plain
+
+
 async def calls() -> None:
     assert_type(inbox.once("mail", 7, send), str)
     assert_type(inbox.once("charge", uuid.uuid4(), find, check=find, check_after_seconds=0.5), str)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from sqlalchemy.orm import Session
     from typing_extensions import TypeVar, Unpack
 
-    from .typed import TypedInbox
+    from .create import TypedInbox
     from .types import Adapter, AsyncAdapter, InboxOptions
 
     T = TypeVar("T")
