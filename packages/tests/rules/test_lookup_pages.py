@@ -99,7 +99,7 @@ class Options(unittest.TestCase):
         self.assert_lists(
             "Call options",
             typescript_members("TypedOnceOptions"),
-            python_members("inbox/once_mixin.py", "OnceMixin.once"),
+            python_members("inbox/create.py", "Inbox.once"),
             rust_members("Once"),
         )
 

@@ -3,7 +3,7 @@
 import asyncio
 import uuid
 from collections.abc import Callable
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
 import asyncpg
 from lambda_inbox import Inbox, NotDone, TypedInbox, create_inbox
@@ -42,6 +42,14 @@ class FakeInbox(Inbox[Any, Any, Literal[False]]):
         check_after_seconds: float = 120,
     ) -> str:
         return call() or ""
+
+
+IsAsync = TypeVar("IsAsync", Literal[True], Literal[False], None)
+
+
+class FakeForAnyClient(Inbox[Any, Any, IsAsync]):
+    def once(self, name: str, id: object, call: Any, *, check: Any = None, check_after_seconds: float = 120) -> Any:
+        return call()
 
 
 plain: Inbox[Any, Any, Literal[False]] = inbox

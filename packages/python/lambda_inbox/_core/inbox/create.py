@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, overload
 
 from ..batch.invocation import Form, Invocation, Worker, end_process
 from ..clients import client_of
@@ -38,10 +38,12 @@ from ..record.messages import Message
 from ..router import route
 from ..settings import POSTGRES_OPTIONS, Offer, Settings, check_variables
 from ..source.body import check_schema, decode
-from .once_mixin import Body, IsAsync, OnceMixin, Results, T, Tx
 from .preload import preload
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
+    import typing_extensions
     from typing_extensions import Unpack
 
     from .types import InboxFunction, PublishOptions
@@ -64,9 +66,28 @@ _trace: ContextVar[str | None] = ContextVar("trace", default=None)
 # Joined code may share a global session, so its invocations wait for each other.
 _joined = threading.RLock()
 
+T = TypeVar("T")
+Body = TypeVar("Body")
+Tx = TypeVar("Tx")
+# Only a client without types, such as asyncpg, fits the overloads with None.
+IsAsync = TypeVar("IsAsync", Literal[True], Literal[False], None)
+# Selects the overloads of `once`: `str` for strings, `object` for other results, and Any for both. Because of the default, a user's
+# subclass of `Inbox` only needs to support strings.
+if TYPE_CHECKING:
+    Results = typing_extensions.TypeVar("Results", default=str)
+else:
+    Results = TypeVar("Results")
 
-class Inbox(OnceMixin[Body, Tx, IsAsync, Results]):
+
+class Inbox(Generic[Body, Tx, IsAsync, Results]):
     """An inbox on Postgres. Create one with `create_inbox`."""
+
+    if not TYPE_CHECKING:
+
+        def __class_getitem__(cls, types: Any) -> Any:
+            """Supplies the default of `Results`, which Python only supports from version 3.13."""
+            is_omitted = cls is Inbox and isinstance(types, tuple) and len(types) == 3
+            return super().__class_getitem__((*types, str) if is_omitted else types)
 
     def __init__(self, consumer: str, db: Any, *, schema: Any = None, json: bool = True, **options: Any):
         check_schema(schema)
@@ -188,6 +209,137 @@ class Inbox(OnceMixin[Body, Tx, IsAsync, Results]):
                     await self._send(invocation.ends)
 
         return function_of(handler, run_async, self._client.loop)
+
+    @overload
+    def once(
+        self: Inbox[Body, Tx, None],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | None] | str | None],
+        *,
+        check: Callable[[], Awaitable[str] | str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Any: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[False]],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], str | None],
+        *,
+        check: Callable[[], str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> str: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[True]],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | None] | str | None],
+        *,
+        check: Callable[[], Awaitable[str] | str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Coroutine[Any, Any, str]: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, None, object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | int | UUID | None] | str | int | UUID | None],
+        *,
+        check: Callable[[], Awaitable[str | int | UUID] | str | int | UUID] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Any: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[False], object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], str | int | UUID | None],
+        *,
+        check: Callable[[], str | int | UUID] | None = None,
+        check_after_seconds: float = 120,
+    ) -> str: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[True], object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | int | UUID | None] | str | int | UUID | None],
+        *,
+        check: Callable[[], Awaitable[str | int | UUID] | str | int | UUID] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Coroutine[Any, Any, str]: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, None, object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], object],
+        *,
+        check: Callable[[], object] | None = None,
+        check_after_seconds: float = 120,
+        json: Literal[True],
+    ) -> Any: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[False], object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], T],
+        *,
+        check: Callable[[], T] | None = None,
+        check_after_seconds: float = 120,
+        json: Literal[True],
+    ) -> T: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[True], object],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[T]],
+        *,
+        check: Callable[[], Awaitable[T]] | None = None,
+        check_after_seconds: float = 120,
+        json: Literal[True],
+    ) -> Coroutine[Any, Any, T]: ...
+    # No call matches this overload. Without it, a subclass that is generic in `IsAsync` would have to support `json`.
+    @overload
+    def once(self, name: NoReturn, id: NoReturn, call: NoReturn, *, check: NoReturn, check_after_seconds: NoReturn) -> Any: ...
+    def once(
+        self, name: str, id: str | int | UUID, call: Any, *, check: Any = None, check_after_seconds: float = 120, json: bool = False
+    ) -> Any:
+        """Calls a service that has no idempotency keys, such as a payment or email API, and never repeats that call silently.
+
+        `once` commits a record of the attempt on a second connection, runs `call`, and commits its result. If this consumer has already
+        made the call with this name and ID, it returns the stored result instead. Use it in a `handler`, and await it in an `async def`.
+        A pool needs more connections than the inbox's `concurrency`.
+
+        Disable the service client's own retries, and give it a timeout. Put that timeout inside `call`, because cancelling `once` does not
+        cancel a call that has started. If a call's thread is still running when the function must respond, the process exits.
+
+        If `once` postpones the call, for lack of time or of a connection or because an earlier attempt may still be running, the message
+        is retried even if you catch the error. In an `async def`, a failed `once` raises only after the handler's other calls have ended.
+
+        Args:
+            name: What the call does, such as "charge". It is stored, so do not change it.
+            id: Identifies the effect, such as a payment attempt. Do not use the message's ID, which changes in a redrive.
+            call: A function such as `lambda: cards.charge(order)`. It returns up to 256 KiB of text, an integer, a UUID or None. After
+                `NotDone`, the message fails and its next delivery calls again. After any other error, the outcome is unknown.
+            check: Finds out an unknown outcome. It returns the result if the service has acted, and raises `NotDone` if it has not.
+                Without it, such a message fails permanently until you resolve the call with `inboxctl calls`.
+            check_after_seconds: How long an attempt may still be running, during which its message is only retried. It must exceed the
+                client's timeout plus the lag of the search that `check` uses. Defaults to 120.
+            json: Lets `call` and `check` return any JSON value, as in `inbox.once("report", loan.id, buy_report, json=True)["score"]`.
+                Every run gets a decoded copy, so a tuple becomes a list. A `check` that returns None, False, [] or {} is an error.
+
+        Returns:
+            The stored result. Without `json`, it is a string, which is empty if the call returned None or something that cannot be stored.
+            With `json`, a value that cannot be stored is returned with a warning, and a later run fails permanently.
+        """
+        from ..postgres.once import once
+
+        return once(self._settings, self._client, name, id, call, check, check_after_seconds, json)
 
     @overload
     def outside(self) -> AbstractContextManager[None]: ...
