@@ -20,6 +20,7 @@ impl Provider {
     /// Creates a client for `PROVIDER_URL`.
     pub fn from_env() -> Result<Self, BoxError> {
         let url = std::env::var("PROVIDER_URL").map_err(|_| "set PROVIDER_URL")?;
+        let url = url.trim_end_matches('/').to_owned();
         let http = Client::builder()
             .connect_timeout(Duration::from_secs(2))
             .timeout(Duration::from_secs(7))
