@@ -140,6 +140,21 @@ class ToolOnExistingProject(Case):
                 self.write({"template.json": text})
                 self.assertRegex(self.shell(f"{TOOL} true", code=3), f"deployment failed:\n.*{expected}")
 
+    def test_a_json_body_passes_a_filter_unchanged(self):
+        body = '{"kind":"order","price":7.10,"weight":0.12345678901234567890123,"city":"Genève"}'
+        criteria = {"Filters": [{"Pattern": '{"body": {"kind": ["order"]}}'}]}
+        event = {"Type": "SQS", "Properties": {"Queue": {"Fn::GetAtt": ["OrdersQueue", "Arn"]}, "FilterCriteria": criteria}}
+        seen = self.folder / "seen"
+        self.write(
+            {
+                "template.json": template(Events={"Orders": event}),
+                "app.py": f"def handler(event, context): open('{seen}', 'ab', 0).write(event['Records'][0]['body'].encode())",
+                "test.sh": f"inbox-stack send $OrdersQueue {{}}\ninbox-stack send $OrdersQueue '{body}'",
+            }
+        )
+        self.shell(f"{TOOL} sh -e test.sh")
+        self.assertEqual(seen.read_text(), body)
+
     def test_a_stack_whose_only_consumer_is_remote_is_refused(self):
         remote = {"Type": "AWS::CloudFormation::Stack", "Properties": {"TemplateURL": "s3://stacks/picker.yaml"}}
         self.write({"template.json": json.dumps({"Resources": {"Picker": remote}})})

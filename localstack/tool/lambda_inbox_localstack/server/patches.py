@@ -33,6 +33,9 @@ _deleted_receipts: set[str] = set()
 def handle_messages(original: Callable, poller: Any, messages: list[dict]) -> None:
     for message in messages:
         _record(message, "received")
+    # LocalStack parses JSON bodies for its filters, and would then encode them again, which turns 10.50 into 10.5.
+    bodies = {message["MessageId"]: message["Body"] for message in messages}
+    poller.filter_events = lambda events: [it | {"body": bodies[it["messageId"]]} for it in SqsPoller.filter_events(poller, events)]
     # The function's log has the error. Raising it would leave the other FIFO groups of this poll in flight.
     with suppress(Exception):
         original(poller, messages)
