@@ -63,6 +63,9 @@ class Rust(Suite):
         failures = re.findall(r"^---- (\S+) stdout ----\n(.*?)(?=^---- |^failures:)", output, re.MULTILINE | re.DOTALL)
         # Without the backtrace, the panic's message comes last, where the excerpt keeps it.
         failures = [(name, re.sub(r"stack backtrace:\n( .*\n)*", "", text)) for name, text in failures]
+        slow = re.findall(r"^test (\S+) has been running", output, re.MULTILINE)
+        stopped = "The test did not finish, so its suite was stopped. The log has the other tests' results."
+        failures += [(name, stopped) for name in slow if f"test {name} ... " not in output]
         return sum(map(int, re.findall(r"^test result: \w+\. (\d+) passed", output, re.MULTILINE))), failures
 
 
