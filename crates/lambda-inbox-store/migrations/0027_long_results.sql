@@ -3,52 +3,6 @@
 -- This file is complete SQL for the default schema. For another schema the migrator replaces the
 -- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
 
--- As in file 26, but the state `done` includes the `attempt`, which replace_result() needs.
-CREATE OR REPLACE FUNCTION lambda_inbox.begin_call(
-    consumer text, name text, id text, attempt uuid, check_after_seconds float8, replaces uuid
-) RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $$
-#variable_conflict use_column
-DECLARE
-    call_id text := lambda_inbox.lock_call($1, $2, $3);
-    label text := format('the call %s for %s', to_json($2), to_json(call_id));
-    stored record;
-    seconds_left float8;
-BEGIN
-    -- The upper limit catches most values that were meant as milliseconds.
-    IF ($5 BETWEEN 0 AND 43200) IS NOT TRUE THEN
-        RAISE invalid_parameter_value USING MESSAGE = format('the delay before a check must be 0 to 43200 seconds, but is %s', $5);
-    END IF;
-    SELECT * INTO stored FROM lambda_inbox.inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
-    IF stored.result IS NOT NULL THEN
-        UPDATE lambda_inbox.inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'attempt', stored.attempt);
-    ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
-        -- If a deployment has changed the delay, the longer one applies.
-        seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
-        IF seconds_left > 0 THEN
-            RETURN json_build_object('state', 'retry', 'reason', format(
-                '%s was not repeated, because an earlier attempt has no result and may be running for another %s s', label, ceil(seconds_left)));
-        ELSIF stored.attempt IS DISTINCT FROM $6 THEN
-            RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'reason', format(
-                'the outcome of %s is unknown, so it was not repeated: find out whether the service has acted, run '
-                '`inboxctl calls done %2$s --result VALUE` or `inboxctl calls not-done %2$s`, and redrive the message', label, stored.attempt));
-        END IF;
-    END IF;
-    IF $4 IS NULL THEN
-        RETURN json_build_object('state', 'retry', 'reason', format(
-            '%s was not started, because it might not finish before the function''s timeout', label));
-    END IF;
-    INSERT INTO lambda_inbox.inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
-    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
-    -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
-    WHERE inbox_call.attempt = stored.attempt;
-    IF NOT FOUND THEN
-        RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
-    END IF;
-    RETURN json_build_object('state', 'call');
-END $$;
-
 -- As in file 26, but with the higher limit. Release 0.1.8 cuts a result off after 513 characters, so a result of more than 512 bytes
 -- counts as complete only if it follows the byte 0xFF, which UTF-8 never contains. Version 26 stores an empty result in its place.
 CREATE OR REPLACE FUNCTION lambda_inbox.end_call(consumer text, name text, id text, attempt uuid, result bytea) RETURNS text
@@ -111,6 +65,15 @@ BEGIN
     PERFORM lambda_inbox.flush();
 END $$;
 
+-- Returns JSON with the `attempt` of a call. If a handler cannot decode a result, its error names the attempt for replace_result().
+CREATE OR REPLACE FUNCTION lambda_inbox.find_attempt(consumer text, name text, id text) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $$
+DECLARE
+    call_id text := lambda_inbox.lock_call($1, $2, $3);
+BEGIN
+    RETURN json_build_object('attempt', (SELECT attempt FROM lambda_inbox.inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
+END $$;
+
 -- Replaces the empty result of a call that is done, or with `may_overwrite` any result. Returns the call, or no row if there is none.
 -- This rare repair reads the whole table, because an index on every attempt would slow down each call, and block calls while it is built.
 CREATE OR REPLACE FUNCTION lambda_inbox.replace_result(
@@ -140,7 +103,7 @@ BEGIN
     PERFORM lambda_inbox.flush();
 END $$;
 
--- Default privileges may have revoked this. The function checks its caller.
-GRANT EXECUTE ON FUNCTION lambda_inbox.replace_result(uuid, text, boolean, text) TO PUBLIC;
+-- Default privileges may have revoked this. The functions check their caller.
+GRANT EXECUTE ON FUNCTION lambda_inbox.find_attempt(text, text, text), lambda_inbox.replace_result(uuid, text, boolean, text) TO PUBLIC;
 
 INSERT INTO lambda_inbox.migration (version, description) VALUES (27, 'long results') ON CONFLICT DO NOTHING;

@@ -68,8 +68,6 @@ pub enum CallState {
     Done {
         /// The stored result.
         result: String,
-        /// The ID of the call's attempt. It is missing before schema version 27.
-        attempt: Option<String>,
     },
     /// The call must not be made now.
     Retry {
@@ -88,6 +86,11 @@ pub enum CallState {
 #[derive(Deserialize)]
 struct Ended {
     result: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Found {
+    attempt: Option<String>,
 }
 
 impl Store {
@@ -140,7 +143,15 @@ impl Store {
         Ok(ended.result)
     }
 
-    /// Calls an SQL function in its own transaction, and parses its JSON result. Both functions are
+    /// Returns the ID of the call's stored attempt, or `None` if the query fails, as it does before
+    /// schema version 27.
+    pub async fn find_attempt(&self, call: &CallAttempt, until: Instant) -> Option<String> {
+        let arguments = call.arguments();
+        let query = self.query_on_spare::<Found>("find_attempt(?1, ?2, ?3)", &arguments, until);
+        query.await.ok()?.attempt
+    }
+
+    /// Calls an SQL function in its own transaction, and parses its JSON result. The functions are
     /// idempotent, so a failed query is repeated once on a new connection.
     async fn query_on_spare<T: DeserializeOwned + Send + 'static>(
         &self,

@@ -32,7 +32,7 @@ class Runbooks(unittest.TestCase):
         return database
 
     def assert_has_the_calls(self, database: Database, consumer: str) -> None:
-        self.assertEqual(begin(database, consumer, "paid")["result"], "ch-1")
+        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1"})
         self.assertEqual(begin(database, consumer, "lost")["state"], "unknown")
 
     def test_a_new_name_gets_the_calls_and_resolves_them_separately(self) -> None:
@@ -40,7 +40,7 @@ class Runbooks(unittest.TestCase):
             self.database.connection.execute(sql_after("consumer-names.md", "## Copy the calls"))
         self.assert_has_the_calls(self.database, "billing")
         self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2')")
-        self.assertEqual(begin(self.database, "billing", "lost")["result"], "ch-2")
+        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2"})
         self.assert_has_the_calls(self.database, "payments")
 
     def copy_calls_to(self, restored: Database) -> None:
@@ -70,7 +70,7 @@ class Runbooks(unittest.TestCase):
 
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
         self.database.connection.execute(sql_after("restore.md", "If the old database is gone"))
-        self.assertEqual(begin(self.database, "payments", "order-7")["result"], "THE_RESULT")
+        self.assertEqual(begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT"})
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:
         result = json.dumps("line\n" * 200)

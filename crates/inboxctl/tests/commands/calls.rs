@@ -75,12 +75,9 @@ async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
     for (arguments, decision) in [
         (
             &["done", ENDED, "--result", "ch_'ü"][..],
-            json!({"state": "done", "result": "ch_'ü", "attempt": ENDED}),
+            json!({"state": "done", "result": "ch_'ü"}),
         ),
-        (
-            &["done", ENDED],
-            json!({"state": "done", "result": "", "attempt": ENDED}),
-        ),
+        (&["done", ENDED], json!({"state": "done", "result": ""})),
         (&["not-done", ENDED], json!({"state": "call"})),
     ] {
         let mut world = world().await;

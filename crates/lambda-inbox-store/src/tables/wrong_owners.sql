@@ -28,6 +28,7 @@ WITH inbox AS (
         'commit_in_two_phases()',
         'end_call(text, text, text, uuid, bytea)',
         'failed_before(text, uuid[])',
+        'find_attempt(text, text, text)',
         'find_unsent(text, text)',
         'flush()',
         'flush_published()',

@@ -77,6 +77,7 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
         for (function, is_allowed) in [
             (begin("a", FIRST, 0), may_record),
             (end("b", SECOND, "NULL"), may_record),
+            ("find_attempt('shop', 'charge', 'a')".into(), may_record),
             ("unknown_calls()".to_owned(), may_operate),
             (format!("resolve_call('{FIRST}', false)"), may_operate),
             (format!("replace_result('{FIRST}', 'ch_1')"), may_operate),

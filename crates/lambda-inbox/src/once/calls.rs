@@ -27,8 +27,6 @@ pub(super) struct Stored {
     pub(super) text: String,
     /// Whether `text` is empty because this run's result could not be stored.
     pub(super) is_discarded: bool,
-    /// The attempt, if an earlier run has stored the result.
-    pub(super) attempt: Option<String>,
 }
 
 /// The calls that a handler makes during one run.
@@ -168,7 +166,7 @@ impl Calls {
                     );
                     return Err(self.postpone(&call, OnceError::new(reason)));
                 }
-                CallState::Done { result, attempt } => {
+                CallState::Done { result } => {
                     tracing::info!(
                         name = call.name,
                         id = call.id,
@@ -177,7 +175,6 @@ impl Calls {
                     return Ok(Stored {
                         text: result,
                         is_discarded: false,
-                        attempt,
                     });
                 }
                 CallState::Retry { reason } => {
@@ -206,6 +203,12 @@ impl Calls {
                 }
             }
         }
+    }
+
+    /// Returns the attempt that an operator needs in order to replace the call's result.
+    pub(super) async fn find_attempt(&self, name: &str, id: &str) -> Option<String> {
+        let call = CallAttempt::new(self.settings.consumer.clone(), name.into(), id.into());
+        self.store.find_attempt(&call, self.until).await
     }
 
     /// Makes the message fail with `error`, even if the handler catches it.
@@ -274,7 +277,6 @@ impl Calls {
         Stored {
             text: different.unwrap_or(result),
             is_discarded,
-            attempt: None,
         }
     }
 

@@ -86,13 +86,15 @@ impl<'a, T: DeserializeOwned + Send + 'a> IntoFuture for OnceJson<'a, T> {
         Box::pin(async move {
             let name = self.once.name.clone();
             let id = self.once.id.clone();
-            let stored = Calls::current()?.run(self.once).await?;
+            let calls = Calls::current()?;
+            let stored = calls.run(self.once).await?;
             // serde's error is not reported, because it may quote the result.
             if let Ok(value) = serde_json::from_str(&stored.text) {
                 return Ok(value);
             }
             let Ok(original) = self.original.try_recv() else {
-                return Err(undecodable(&label(&name, &id), stored.attempt));
+                let attempt = calls.find_attempt(&name, &id).await;
+                return Err(undecodable(&label(&name, &id), attempt));
             };
             tracing::warn!(name, id, "{NOT_STORED}");
             Ok(original)
@@ -118,7 +120,8 @@ fn undecodable(label: &str, attempt: Option<String>) -> OnceError {
                 "`inboxctl calls done {attempt} --replace --result VALUE` with the result as JSON"
             )
         }
-        None => "the migrations so that `inboxctl calls done` can replace it".to_owned(),
+        None => "the migrations, if any are pending, so that `inboxctl calls done` can replace it"
+            .to_owned(),
     };
     let reason = format!(
         "the result of {label} is missing or cannot be decoded: run {repair}, and redrive the message"

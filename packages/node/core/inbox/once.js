@@ -113,18 +113,19 @@ async function resultOf(call) {
     found = await whileRunning(call, tryCall(call, found.attempt));
   }
   if (found.state === 'called') return found.value;
-  if (found.state === 'done') return replay(call, found);
+  if (found.state === 'done') return replay(call, found.result);
   throw postpone(call, found.state === 'retry' ? found.reason : `another delivery has started a new attempt of ${call.label}`);
 }
 
-/** Returns the result that an earlier run has stored. @type {(call: Prepared, stored: { result: string, attempt?: string }) => unknown} */
-function replay(call, { result, attempt }) {
+/** Returns the result that an earlier run has stored. @type {(call: Prepared, result: string) => Promise<unknown>} */
+async function replay(call, result) {
   log(call, 'info', 'a call was skipped, and its stored result was used');
   const value = call.format.decode(result);
   if (value !== undefined) return value;
+  const attempt = await whileRunning(call, call.calls.findAttempt(call));
   const repair = attempt
     ? `\`inboxctl calls done ${attempt} --replace --result VALUE\` with the result as JSON`
-    : 'the migrations so that `inboxctl calls done` can replace it';
+    : 'the migrations, if any are pending, so that `inboxctl calls done` can replace it';
   throw new Permanent(`the result of ${call.label} is missing or cannot be decoded: run ${repair}, and redrive the message`);
 }
 

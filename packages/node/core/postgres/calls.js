@@ -14,7 +14,7 @@ const { RESERVE_MS } = require('../record/messages');
 /** @typedef {{ name: string, id: string, attempt: string, label: string, checkAfterSeconds: number }} Call */
 
 /**
- * @typedef {{ state: 'call' } | { state: 'done', result: string, attempt?: string } | { state: 'retry', reason: string }
+ * @typedef {{ state: 'call' } | { state: 'done', result: string } | { state: 'retry', reason: string }
  *   | { state: 'unknown', attempt: string, reason: string }} CallState
  */
 
@@ -94,6 +94,15 @@ class Calls {
     return this.#record(call, result).catch(() => result);
   }
 
+  /**
+   * Returns the call's stored attempt, or null if the query fails, as it does before schema version 27.
+   * @type {(call: Call) => Promise<string | null>}
+   */
+  async findAttempt(call) {
+    const found = await this.#query('find_attempt', call, []).catch(() => null);
+    return found?.attempt ?? null;
+  }
+
   /** @param {unknown} run */
   isRunningIn(run) {
     return [...this.running.values()].includes(run);
@@ -137,7 +146,7 @@ class Calls {
   }
 
   /**
-   * Both functions are idempotent, so a query that may have committed is repeated once.
+   * The functions are idempotent, so a query that may have committed is repeated once.
    * @type {(sqlFunction: string, call: Call, values: string[]) => Promise<any>}
    */
   async #query(sqlFunction, call, values) {

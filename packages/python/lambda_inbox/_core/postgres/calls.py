@@ -68,7 +68,7 @@ def label_of(name: str, id: str) -> str:
 
 
 class _Query:
-    """A call of begin_call or end_call, which may be sent more than once."""
+    """A call of an SQL function, which may be sent more than once."""
 
     def __init__(self, sql: str):
         self._sql = sql
@@ -149,6 +149,14 @@ class Calls:
             self._invocation.log("warn", DIFFERENT_RESULT if answer["result"] else attempt.format.warning, fields)
         return answer["result"]
 
+    async def find_attempt(self, attempt: CallAttempt) -> str | None:
+        """Returns the call's stored attempt, or None if the query fails, as it does before schema version 27."""
+        try:
+            answer = await self._send_with_lock(self._new_query("find_attempt", attempt, []), self._invocation.ends - RESERVE)
+        except Exception:  # noqa: BLE001 - each driver has its own errors
+            return None
+        return answer["attempt"]
+
     async def finish(self) -> None:
         """Lets running calls use the rest of the handlers' time, and records the outcomes that their handlers could not record.
 
@@ -193,7 +201,7 @@ class Calls:
                     raise
 
     async def _send(self, query: _Query, until: float) -> dict[str, str]:
-        """Both SQL functions are idempotent, so a query that may have committed is repeated once."""
+        """The SQL functions are idempotent, so a query that may have committed is repeated once."""
         try:
             return await self._send_once(query, (until - clock.now()) / 2)
         except Exception:

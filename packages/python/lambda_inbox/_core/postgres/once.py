@@ -135,18 +135,18 @@ class _Once:
         if answer["state"] == "called":
             return answer["value"]
         if answer["state"] == "done":
-            return self._replay(answer["result"], answer.get("attempt"))
+            return await self._replay(answer["result"])
         self._run.postpone_call(label, answer["reason"] if answer["state"] == "retry" else f"another delivery has repeated {label}")
 
-    def _replay(self, text: str, stored_attempt: str | None) -> Any:
+    async def _replay(self, text: str) -> Any:
         """Returns the result that an earlier run has stored."""
         self._invocation.log("info", "a call was skipped, and its stored result was used", self._attempt.log_fields)
         with suppress(ValueError):
             return self._attempt.format.decode(text)
-        if stored_attempt:
+        if stored_attempt := await self._calls.find_attempt(self._attempt):
             repair = f"`inboxctl calls done {stored_attempt} --replace --result VALUE` with the result as JSON"
         else:
-            repair = "the migrations so that `inboxctl calls done` can replace it"
+            repair = "the migrations, if any are pending, so that `inboxctl calls done` can replace it"
         raise Permanent(f"the result of {self._attempt.label} is missing or cannot be decoded: run {repair}, and redrive the message")
 
     async def _store_found(self, found: object) -> Any:
