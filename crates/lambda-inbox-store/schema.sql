@@ -214,7 +214,7 @@ BEGIN
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
     IF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'attempt', stored.attempt);
+        RETURN json_build_object('state', 'done', 'result', stored.result);
     ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -552,6 +552,20 @@ BEGIN
         SELECT p.id, p.failures, p.status <> 'failing' FROM "lambda_inbox".inbox_parked AS p WHERE p.id = ANY ($2)
         UNION ALL
         SELECT NULL, 0, true FROM "lambda_inbox".waiting_in($1, -9223372036854775808, 9223372036854775807, 1);
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.find_attempt(consumer text, name text, id text)
+ RETURNS text
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET lock_timeout TO '2s'
+ SET enable_seqscan TO 'off'
+AS $function$
+DECLARE
+    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+BEGIN
+    RETURN json_build_object('attempt', (SELECT attempt FROM "lambda_inbox".inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.find_unsent(destination text, after text DEFAULT NULL::text)

@@ -47,6 +47,7 @@ WITH inbox AS (
         'commit_in_two_phases()',
         'end_call(text, text, text, uuid, bytea)',
         'failed_before(text, uuid[])',
+        'find_attempt(text, text, text)',
         'find_unsent(text, text)',
         'flush()',
         'flush_published()',
@@ -183,7 +184,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, why_unsendable}';
+    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_attempt, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -4079,52 +4080,6 @@ IF true THEN EXECUTE $file______________________________________________________
 -- This file is complete SQL for the default schema. For another schema the migrator replaces the
 -- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
 
--- As in file 26, but the state `done` includes the `attempt`, which replace_result() needs.
-CREATE OR REPLACE FUNCTION "lambda_inbox".begin_call(
-    consumer text, name text, id text, attempt uuid, check_after_seconds float8, replaces uuid
-) RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
-#variable_conflict use_column
-DECLARE
-    call_id text := "lambda_inbox".lock_call($1, $2, $3);
-    label text := format('the call %s for %s', to_json($2), to_json(call_id));
-    stored record;
-    seconds_left float8;
-BEGIN
-    -- The upper limit catches most values that were meant as milliseconds.
-    IF ($5 BETWEEN 0 AND 43200) IS NOT TRUE THEN
-        RAISE invalid_parameter_value USING MESSAGE = format('the delay before a check must be 0 to 43200 seconds, but is %s', $5);
-    END IF;
-    SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
-    IF stored.result IS NOT NULL THEN
-        UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'attempt', stored.attempt);
-    ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
-        -- If a deployment has changed the delay, the longer one applies.
-        seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
-        IF seconds_left > 0 THEN
-            RETURN json_build_object('state', 'retry', 'reason', format(
-                '%s was not repeated, because an earlier attempt has no result and may be running for another %s s', label, ceil(seconds_left)));
-        ELSIF stored.attempt IS DISTINCT FROM $6 THEN
-            RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'reason', format(
-                'the outcome of %s is unknown, so it was not repeated: find out whether the service has acted, run '
-                '`inboxctl calls done %2$s --result VALUE` or `inboxctl calls not-done %2$s`, and redrive the message', label, stored.attempt));
-        END IF;
-    END IF;
-    IF $4 IS NULL THEN
-        RETURN json_build_object('state', 'retry', 'reason', format(
-            '%s was not started, because it might not finish before the function''s timeout', label));
-    END IF;
-    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
-    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
-    -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
-    WHERE inbox_call.attempt = stored.attempt;
-    IF NOT FOUND THEN
-        RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
-    END IF;
-    RETURN json_build_object('state', 'call');
-END $_______________________________________________________________$;
-
 -- As in file 26, but with the higher limit. Release 0.1.8 cuts a result off after 513 characters, so a result of more than 512 bytes
 -- counts as complete only if it follows the byte 0xFF, which UTF-8 never contains. Version 26 stores an empty result in its place.
 CREATE OR REPLACE FUNCTION "lambda_inbox".end_call(consumer text, name text, id text, attempt uuid, result bytea) RETURNS text
@@ -4187,6 +4142,15 @@ BEGIN
     PERFORM "lambda_inbox".flush();
 END $_______________________________________________________________$;
 
+-- Returns JSON with the `attempt` of a call. If a handler cannot decode a result, its error names the attempt for replace_result().
+CREATE OR REPLACE FUNCTION "lambda_inbox".find_attempt(consumer text, name text, id text) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
+DECLARE
+    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+BEGIN
+    RETURN json_build_object('attempt', (SELECT attempt FROM "lambda_inbox".inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
+END $_______________________________________________________________$;
+
 -- Replaces the empty result of a call that is done, or with `may_overwrite` any result. Returns the call, or no row if there is none.
 -- This rare repair reads the whole table, because an index on every attempt would slow down each call, and block calls while it is built.
 CREATE OR REPLACE FUNCTION "lambda_inbox".replace_result(
@@ -4216,8 +4180,8 @@ BEGIN
     PERFORM "lambda_inbox".flush();
 END $_______________________________________________________________$;
 
--- Default privileges may have revoked this. The function checks its caller.
-GRANT EXECUTE ON FUNCTION "lambda_inbox".replace_result(uuid, text, boolean, text) TO PUBLIC;
+-- Default privileges may have revoked this. The functions check their caller.
+GRANT EXECUTE ON FUNCTION "lambda_inbox".find_attempt(text, text, text), "lambda_inbox".replace_result(uuid, text, boolean, text) TO PUBLIC;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (27, 'long results') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
