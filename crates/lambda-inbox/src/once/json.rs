@@ -120,8 +120,7 @@ fn undecodable(label: &str, attempt: Option<String>) -> OnceError {
                 "`inboxctl calls done {attempt} --replace --result VALUE` with the result as JSON"
             )
         }
-        None => "the migrations, if any are pending, so that `inboxctl calls done` can replace it"
-            .to_owned(),
+        None => "the migrations if any are pending".to_owned(),
     };
     let reason = format!(
         "the result of {label} is missing or cannot be decoded: run {repair}, and redrive the message"

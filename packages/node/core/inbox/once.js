@@ -125,7 +125,7 @@ async function replay(call, result) {
   const attempt = await whileRunning(call, call.calls.findAttempt(call));
   const repair = attempt
     ? `\`inboxctl calls done ${attempt} --replace --result VALUE\` with the result as JSON`
-    : 'the migrations, if any are pending, so that `inboxctl calls done` can replace it';
+    : 'the migrations if any are pending';
   throw new Permanent(`the result of ${call.label} is missing or cannot be decoded: run ${repair}, and redrive the message`);
 }
 

@@ -146,7 +146,7 @@ class _Once:
         if stored_attempt := await self._calls.find_attempt(self._attempt):
             repair = f"`inboxctl calls done {stored_attempt} --replace --result VALUE` with the result as JSON"
         else:
-            repair = "the migrations, if any are pending, so that `inboxctl calls done` can replace it"
+            repair = "the migrations if any are pending"
         raise Permanent(f"the result of {self._attempt.label} is missing or cannot be decoded: run {repair}, and redrive the message")
 
     async def _store_found(self, found: object) -> Any:
