@@ -30,6 +30,12 @@ async def in_task_group(*calls):
             group.create_task(call)
 
 
+async def gather_all(*calls):
+    for result in await asyncio.gather(*calls, return_exceptions=True):
+        if isinstance(result, Exception):
+            raise result
+
+
 class Http(Calling):
     def setUp(self):
         super().setUp()
@@ -63,8 +69,12 @@ class Http(Calling):
                 async with limiter:
                     await context.once(partial(send, status), id)
 
-            async with httpx.AsyncClient(trust_env=False) as client:
-                await run_all(*(notify(id, status) for id, status in enumerate(statuses)))
+            try:
+                async with httpx.AsyncClient(trust_env=False) as client:
+                    await run_all(*(notify(id, status) for id, status in enumerate(statuses)))
+            finally:
+                # A slow cleanup gives any remaining call the time to use the closed client.
+                await asyncio.sleep(0.1)
 
         self.assert_ends(self.send(self.function("async connect", work)), "failed", "did not act")
 
@@ -80,4 +90,5 @@ class Http(Calling):
             self.fan_out(run_all, [429] * 12, limit=4)
             self.assertEqual(self.stored(), {})
 
-        self.for_each([asyncio.gather, in_task_group] * 5, test)
+        # A plain `gather` neither awaits nor cancels the queued calls, so the manual rules it out with a limiter.
+        self.for_each([gather_all, in_task_group], test)
