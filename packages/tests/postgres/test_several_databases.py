@@ -15,7 +15,7 @@ from support.create_inbox import ids, message
 from support.environment import Environment
 
 EXAMPLE = ROOT / "examples/several-databases"
-GUIDE = (ROOT / "examples/several-databases/README.md").read_text()
+GUIDE = (ROOT / "docs/recipes/several-databases.md").read_text()
 
 
 def snippets(language):
