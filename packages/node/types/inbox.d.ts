@@ -156,8 +156,10 @@ export interface Inbox<Tx, Body = unknown> {
    * already made the call with this `name` and `id`, it returns the stored result instead.
    *
    * It commits a record of the attempt on a second connection, awaits `call`, and commits the result, so the pool must be larger than
-   * `concurrency`. Await it in a handler of `inbox.handler`, and let its error end that handler. Disable your client's own retries, and
-   * give it a timeout, because on Lambda the process exits if a call is still running when the function must respond.
+   * `concurrency`. Await it in a handler of `inbox.handler`, and let its error end that handler.
+   *
+   * Disable your client's own retries, unless it sends an idempotency key. For Stripe, use `message.idempotencyKey` instead of `once`.
+   * Give the client a timeout, because on Lambda the process exits if a call is still running when the function must respond.
    *
    * If `once` postpones the call, for lack of time or of a connection or because an earlier attempt may still be running, the message is
    * retried even if you catch the error.

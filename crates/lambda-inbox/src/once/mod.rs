@@ -29,21 +29,21 @@ const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB (512 
 /// ```no_run
 /// use lambda_inbox::{CallError, HandlerError, Message, once, sqlx};
 /// # #[derive(serde::Deserialize)]
-/// # struct Order { id: i64 }
-/// # async fn charge_card(_: &Order) -> std::io::Result<String> { unimplemented!() }
+/// # struct Payment { attempt_id: i64 }
+/// # async fn charge_card(_: &Payment) -> std::io::Result<String> { unimplemented!() }
 /// # async fn find_charge(_: i64) -> std::io::Result<Option<String>> { unimplemented!() }
 ///
-/// async fn pay(message: &Message<Order>, tx: &mut sqlx::PgConnection) -> Result<(), HandlerError> {
-///     let order = &message.body;
-///     let charge_id = once("charge", order.id, async { Ok(charge_card(order).await?) })
+/// async fn pay(message: &Message<Payment>, tx: &mut sqlx::PgConnection) -> Result<(), HandlerError> {
+///     let payment = &message.body;
+///     let charge_id = once("charge", payment.attempt_id, async { Ok(charge_card(payment).await?) })
 ///         .check(async {
-///             let found = find_charge(order.id).await?;
-///             found.ok_or_else(|| CallError::not_done("the order has no charge"))
+///             let found = find_charge(payment.attempt_id).await?;
+///             found.ok_or_else(|| CallError::not_done("no charge found"))
 ///         })
 ///         .await?;
-///     sqlx::query("UPDATE orders SET charge_id = $1 WHERE id = $2")
+///     sqlx::query("UPDATE payment SET charge_id = $1 WHERE attempt_id = $2")
 ///         .bind(charge_id)
-///         .bind(order.id)
+///         .bind(payment.attempt_id)
 ///         .execute(tx)
 ///         .await?;
 ///     Ok(())
@@ -59,8 +59,9 @@ const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB (512 
 /// | [`CallError::not_done`] | The service has certainly not acted. | Fails, and the next delivery calls again. |
 /// | Any other error, as from `?` | The outcome is unknown. | Fails, and later deliveries use [`check`](Once::check) or wait for an operator. |
 ///
-/// Disable the client's own retries, and give it a timeout. Send the request from within `call`,
-/// and not from a spawned task or thread, which would continue after the handler has been stopped.
+/// Disable the client's own retries, unless it sends an idempotency key, and give the client a
+/// timeout. Send the request from within `call`, and not from a spawned task or thread, which would
+/// continue after the handler has been stopped.
 ///
 /// Give each intended effect its own `id`, such as a payment attempt or a recipient. Do not use the
 /// message's ID, which changes in a redrive, and never change a call's name or the form of its ID.

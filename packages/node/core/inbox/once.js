@@ -25,7 +25,7 @@ const { Watched } = require('./publications');
 const CHECK_AFTER_SECONDS = 120;
 
 const USAGE =
-  "once takes a name, an ID that is a string or an integer, and a function: inbox.once('charge', order.id, () => charge(order))";
+  "once takes a name, an ID that is a string or an integer, and a function: inbox.once('charge', payment.id, () => charge(payment))";
 const ALREADY_STARTED =
   'once got a promise, so the call HAS ALREADY STARTED and is repeated with each retry: pass () => charge(order) instead of charge(order)';
 const NO_HANDLER =

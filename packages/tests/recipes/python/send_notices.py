@@ -20,7 +20,7 @@ inbox = create_inbox("notices", connect_async, schema=Notice, strict=True)
 @inbox.handler
 async def handler(message: InboxMessage[Notice], tx: AsyncConnection) -> None:
     notice = message.body
-    # For more than five concurrent calls, use an asynchronous client, because they could wait in to_thread's own queue.
+    # to_thread may have only five threads, so use an asynchronous client for more concurrent calls.
     limit = asyncio.Semaphore(4)
 
     async def notify(user_id: str) -> None:

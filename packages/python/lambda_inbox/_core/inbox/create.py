@@ -315,8 +315,9 @@ class Inbox(Generic[Body, Tx, IsAsync, Results]):
         made the call with this name and ID, it returns the stored result instead. Use it in a `handler`, and await it in an `async def`.
         A pool needs more connections than the inbox's `concurrency`.
 
-        Disable the service client's own retries, and give it a timeout. Put that timeout inside `call`, because cancelling `once` does not
-        cancel a call that has started. If a call's thread is still running when the function must respond, the process exits.
+        Disable the client's own retries, unless it sends an idempotency key. For Stripe, use `message.idempotency_key` instead of `once`.
+        Give the client a timeout, and put that timeout inside `call`, because cancelling `once` does not cancel a call that has started.
+        If a call's thread is still running when the function must respond, the process exits.
 
         If `once` postpones the call, for lack of time or of a connection or because an earlier attempt may still be running, the message
         is retried even if you catch the error. In an `async def`, a failed `once` raises only after the handler's other calls have ended.
