@@ -90,7 +90,8 @@ impl Accounting {
         url.query_pairs_mut().append_pair("reference", reference);
         let response = self.http.get(url).send().await?.error_for_status()?;
         for found in response.json::<Vec<Value>>().await? {
-            if found.get("reference").ok_or("a result has no reference")? == reference {
+            let found_reference = found["reference"].as_str();
+            if found_reference.ok_or("a result's reference is not a string")? == reference {
                 return Ok(found);
             }
         }

@@ -45,10 +45,11 @@ class Service(ThreadingHTTPServer):
 
 
 class Provider(Service):
-    """Acts as often as it is asked to, declines the card "expired", and searches by prefix."""
+    """Acts as often as it is asked to, declines the card "expired", and searches by prefix, unless `search_result` is set."""
 
     def __init__(self, test: unittest.TestCase) -> None:
         self.created: list[dict] = []
+        self.search_result: object = None
         super().__init__(test)
 
     def references(self) -> list[str]:
@@ -57,7 +58,8 @@ class Provider(Service):
     def act(self, request: BaseHTTPRequestHandler, body: bytes) -> Response:
         if request.command == "GET":
             (wanted,) = parse_qs(urlsplit(request.path).query)["reference"]
-            return 200, json.dumps([item for item in self.created if item["reference"].startswith(wanted)]).encode()
+            found = [item for item in self.created if item["reference"].startswith(wanted)]
+            return 200, json.dumps(found if self.search_result is None else self.search_result).encode()
         item = json.loads(body) | {"id": f"id-{len(self.created)}", "score": 700 + len(self.created), "history": "x" * 5000}
         status, item["status"] = (402, "declined") if item.get("card") == "expired" else (200, "paid")
         self.created.append(item)

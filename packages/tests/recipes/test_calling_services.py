@@ -59,6 +59,9 @@ class Calls:
             self.assertFalse(self.commits(message))
             self.assertEqual(self.unknown_calls(), [], cause)
 
+    def assert_fails_without_calling(self, message):
+        self.assertFalse(self.commits(message))
+
     def unknown_calls(self):
         return [id for (id,) in self.sql("SELECT id FROM lambda_inbox.inbox_call WHERE result IS NULL ORDER BY started_at")]
 
@@ -86,6 +89,24 @@ class Calls:
         self.sql(SKIP_DELAY)
         self.assertTrue(self.commits(payment("a-7")))
         self.assertEqual(cards.references(), ["a-72", "a-7"])
+
+    def test_a_check_does_not_repeat_a_charge_whose_reference_is_not_a_string(self):
+        cards, attempt = self.provider_for("charge_card"), payment("72")
+        cards.faults = ["lose"]
+        cards.start()
+        self.assertFalse(self.commits(attempt))
+        self.sql(SKIP_DELAY)
+        (charge,) = cards.created
+        for cards.search_result in [charge | {"reference": 72}], [charge | {"reference": None}], {}:
+            self.assertFalse(self.commits(attempt), cards.search_result)
+        cards.search_result = None
+        self.assertTrue(self.commits(attempt))
+        self.assertEqual(cards.references(), ["72"])
+
+    def test_a_url_without_a_scheme_leaves_no_call_unknown(self):
+        self.prepare("credit_report", PROVIDER_URL=Provider(self).url.replace("http://127.0.0.1", "localhost"))
+        self.assert_fails_without_calling(message(id="l-1", company="c-1"))
+        self.assertEqual(self.unknown_calls(), [])
 
     def test_a_second_card_is_charged_after_a_decline(self):
         cards = self.provider_for("charge_card")
@@ -148,6 +169,10 @@ class Calls:
 
 class Node(Calls, Case):
     language = "node"
+
+    def assert_fails_without_calling(self, message):
+        response = self.function.invoke({"path": f"{self.sample}.handler", "Records": [message]})
+        self.assertIn("PROVIDER_URL must start with https://", response["error"])
 
 
 class Python(Calls, Case):

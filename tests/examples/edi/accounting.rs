@@ -1,12 +1,15 @@
-//! With `ACCOUNTING_URL`, each invoice is also created once in the examples' stand-in provider.
+//! With `ACCOUNTING_URL`, each invoice is also created once in the accounting API.
 
 use super::hub::Hub;
 use super::sample::message;
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_tests::killed_at;
+use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
+use wiremock::matchers::method;
+use wiremock::{Mock, MockServer, ResponseTemplate};
 
 const SKIP_DELAY: &str =
     "UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'";
@@ -86,4 +89,40 @@ async fn two_suppliers_may_share_a_number_but_one_may_not_reuse_it_for_another_t
     let rerouted = interchange("MILL", 3, "119").replace("MILL:ZZ", "MILL:ZZ:SALES");
     assert_eq!(hub.send(&rerouted).await.outcome, "processed");
     assert_eq!(api.stop_and_count_invoices(), 4);
+}
+
+/// Delivers an interchange while the API responds to a POST with `status`, and to a search with
+/// `found`. Returns the methods of the API's requests.
+async fn requests_for(hub: &mut Hub, api: &MockServer, status: u16, found: Value) -> Vec<String> {
+    api.reset().await;
+    let post = Mock::given(method("POST")).respond_with(ResponseTemplate::new(status));
+    let results = ResponseTemplate::new(200).set_body_json(found);
+    api.register(post).await;
+    api.register(Mock::given(method("GET")).respond_with(results))
+        .await;
+
+    hub.world.execute(SKIP_DELAY).await;
+    let verdict = hub.send(&interchange("MILL", 1, "119.00")).await;
+    assert_eq!(verdict.outcome, "failed", "{verdict:?}");
+    let requests = api.received_requests().await.unwrap();
+    let methods = requests.iter().map(|request| request.method.to_string());
+    methods.collect()
+}
+
+#[tokio::test]
+async fn an_invoice_is_sent_again_only_after_a_refusal_or_a_valid_search_without_it() {
+    let api = MockServer::start().await;
+    let mut hub = Hub::open_with(&[("ACCOUNTING_URL", &api.uri())]).await;
+    let deliveries: [(u16, Value, &[&str]); 6] = [
+        (429, json!([]), &["POST"]),
+        (500, json!([]), &["POST"]),
+        (500, json!([{ "reference": null }]), &["GET"]),
+        (500, json!([{ "reference": 7 }]), &["GET"]),
+        (500, json!([{ "reference": "another" }]), &["GET", "POST"]),
+        (500, json!([]), &["GET", "POST"]),
+    ];
+    for (status, found, expected) in deliveries {
+        let requests = requests_for(&mut hub, &api, status, found.clone()).await;
+        assert_eq!(requests, expected, "{status}, {found}");
+    }
 }

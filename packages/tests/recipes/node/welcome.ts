@@ -29,5 +29,5 @@ function wasNotSent(error: NodeJS.ErrnoException & Partial<SESv2ServiceException
   const status = error.$metadata?.httpStatusCode;
   if (status) return status >= 400 && status < 500;
   // Only its text identifies a connection timeout, because the SDK also names a reset `TimeoutError`.
-  return error.syscall === 'connect' || error.syscall === 'getaddrinfo' || error.message.includes('did not establish a connection');
+  return error.syscall === 'connect' || error.syscall === 'getaddrinfo' || /establish(ing)? a connection/.test(error.message);
 }

@@ -4,7 +4,7 @@ from lambda_inbox import InboxMessage, NotDone, create_inbox
 from lambda_inbox.connect import connect
 from provider import post, search
 from psycopg import Connection
-from pydantic import BaseModel
+from pydantic import BaseModel, TypeAdapter
 
 
 class Payment(BaseModel):
@@ -32,9 +32,9 @@ def handler(message: InboxMessage[Payment], tx: Connection) -> None:
         return Charge(**post("/charges", request, accepted=(402,))).model_dump()
 
     def check() -> dict[str, str]:
-        for found in search("/charges", payment.attempt_id):
-            if found["reference"] == payment.attempt_id:
-                return Charge(**found).model_dump()
+        for found in TypeAdapter(list[Charge]).validate_python(search("/charges", payment.attempt_id)):
+            if found.reference == payment.attempt_id:
+                return found.model_dump()
         raise NotDone("no charge found")
 
     charge = inbox.once("charge", payment.attempt_id, call, check=check, json=True)

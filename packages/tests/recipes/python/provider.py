@@ -17,7 +17,7 @@ def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
     """Returns the JSON body if the status is 2xx or in `accepted`."""
     try:
         response = client.post(path, content=body, headers={"Content-Type": "application/json"})
-    except (httpx.ConnectError, httpx.ConnectTimeout) as error:
+    except (httpx.ConnectError, httpx.ConnectTimeout, httpx.UnsupportedProtocol) as error:
         raise NotDone("cannot connect") from error
     if response.is_success or response.status_code in accepted:
         return response.json() if response.content else None
