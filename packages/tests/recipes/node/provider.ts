@@ -1,10 +1,9 @@
 import { NotDone } from 'lambda-inbox';
 import { Agent, fetch, type RequestInit } from 'undici';
 
-const base = new URL(process.env.PROVIDER_URL ?? '');
-if (!['https:', 'http:'].includes(base.protocol) || base.username || base.password) {
-  throw new Error('PROVIDER_URL must start with https:// or http://, and contain no credentials');
-}
+const providerUrl = process.env.PROVIDER_URL ?? '';
+if (!/^https?:\/\/[^@]+$/.test(providerUrl)) throw new Error('PROVIDER_URL must start with https:// or http://, without credentials');
+const base = new URL(providerUrl);
 // The statuses with which your provider refuses a request without acting.
 const REFUSED = [400, 401, 403, 404, 422, 429];
 // Opens a new connection for each request.
