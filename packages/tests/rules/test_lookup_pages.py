@@ -8,7 +8,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 LANGUAGES = ("TypeScript", "Python", "Rust")
 SOURCES = {
-    "TypeScript": ["packages/node/core/**/*.js", "packages/node/functions/*.js"],
+    "TypeScript": ["packages/node/core/**/*.js", "packages/node/dynamodb/*.js", "packages/node/functions/*.js"],
     "Python": ["packages/python/lambda_inbox/**/*.py"],
     "Rust": [f"crates/lambda-inbox{suffix}/src/**/*.rs" for suffix in ("", "-connect", "-functions", "-store")],
     "SQL": ["crates/lambda-inbox-store/schema.sql"],
