@@ -34,7 +34,7 @@ pub struct CallAttempt {
     consumer: Consumer,
     /// What the call does, such as `charge`.
     pub name: String,
-    /// What the call is for, such as an order's ID.
+    /// What the call is for, such as a payment attempt's ID.
     pub id: String,
     attempt: String,
 }

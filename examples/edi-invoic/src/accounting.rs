@@ -84,7 +84,7 @@ impl Accounting {
         }
     }
 
-    /// Only an empty result is `not_done`, because a failed search proves nothing.
+    /// Returns `not_done` only if the search succeeds without a match, because a failure proves nothing.
     async fn find(&self, reference: &str) -> Result<Value, CallError> {
         let mut url = self.invoices.clone();
         url.query_pairs_mut().append_pair("reference", reference);

@@ -3,11 +3,12 @@
 import json
 import os
 import subprocess
+import sys
 import uuid
 from pathlib import Path
 from urllib.request import urlopen
 
-from recipes.case import Case
+from recipes.case import RECIPES, Case
 from recipes.services import Provider, SesProxy
 from support import MODULES, ROOT, emulator, record
 
@@ -174,9 +175,27 @@ class Node(Calls, Case):
         response = self.function.invoke({"path": f"{self.sample}.handler", "Records": [message]})
         self.assertIn("PROVIDER_URL must start with https://", response["error"])
 
+    def test_a_url_with_a_query_or_a_fragment_is_refused(self):
+        provider = Provider(self)
+        provider.start()
+        for suffix in "/v1?key=k", "/v1#top":
+            self.prepare("credit_report", PROVIDER_URL=provider.url + suffix)
+            self.assert_fails_without_calling(message(id="l-1", company="c-1"))
+        self.prepare("credit_report", PROVIDER_URL=provider.url.upper() + "/@shop/v1")
+        self.assertTrue(self.commits(message(id="l-1", company="c-1")))
+        self.assertEqual(provider.references(), ["l-1"])
+
 
 class Python(Calls, Case):
-    pass
+    def test_an_api_key_with_a_newline_is_not_done_and_stays_out_of_the_error(self):
+        provider = Provider(self)
+        provider.start()
+        program = "import provider, sys; provider.client.headers['Authorization'] = sys.argv[1]; provider.post('/notices', '{}')"
+        variables = os.environ | {"PROVIDER_URL": provider.url, "PYTHONPATH": str(ROOT / "packages/python")}
+        command = [sys.executable, "-B", "-c", program, "Bearer k-4711\n"]
+        ended = subprocess.run(command, cwd=RECIPES / "python", env=variables, capture_output=True, text=True, check=False)
+        self.assertIn("NotDone: a header is invalid", ended.stderr)
+        self.assertNotIn("k-4711", ended.stderr)
 
 
 class Rust(Calls, Case):

@@ -21,7 +21,7 @@ pub struct UnknownCall {
     pub consumer: String,
     /// What the call does, such as `charge`.
     pub name: String,
-    /// What the call is for, such as an order's ID.
+    /// What the call is for, such as a payment attempt's ID.
     pub id: String,
     /// When the attempt was recorded.
     pub started_at: String,

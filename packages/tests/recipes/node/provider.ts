@@ -2,7 +2,9 @@ import { NotDone } from 'lambda-inbox';
 import { Agent, fetch, type RequestInit } from 'undici';
 
 const providerUrl = process.env.PROVIDER_URL ?? '';
-if (!/^https?:\/\/[^@]+$/.test(providerUrl)) throw new Error('PROVIDER_URL must start with https:// or http://, without credentials');
+if (!/^https?:\/\/[^@/?#]+(\/[^?#]*)?$/i.test(providerUrl)) {
+  throw new Error('PROVIDER_URL must start with https:// or http://, without credentials or a query');
+}
 const base = new URL(providerUrl);
 // The statuses with which your provider refuses a request without acting.
 const REFUSED = [400, 401, 403, 404, 422, 429];

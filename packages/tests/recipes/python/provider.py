@@ -19,6 +19,8 @@ def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
         response = client.post(path, content=body, headers={"Content-Type": "application/json"})
     except (httpx.ConnectError, httpx.ConnectTimeout, httpx.UnsupportedProtocol) as error:
         raise NotDone("cannot connect") from error
+    except httpx.LocalProtocolError:  # Its message quotes the header, which may be your API key.
+        raise NotDone("a header is invalid, for example because it ends with a newline") from None
     if response.is_success or response.status_code in accepted:
         return response.json() if response.content else None
     reason = f"status {response.status_code}"
