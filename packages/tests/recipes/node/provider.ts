@@ -3,7 +3,7 @@ import { Agent, fetch, type RequestInit } from 'undici';
 
 const providerUrl = process.env.PROVIDER_URL ?? '';
 if (!/^https?:\/\/[^@/?#]+(\/[^?#]*)?$/i.test(providerUrl)) {
-  throw new Error('PROVIDER_URL must start with https:// or http://, without credentials or a query');
+  throw new Error('PROVIDER_URL must start with https:// or http://, without credentials, a query string or a fragment');
 }
 const base = new URL(providerUrl);
 // The statuses with which your provider refuses a request without acting.
