@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// The statuses with which the API refuses a request without acting.
 const REFUSED: [u16; 6] = [400, 401, 403, 404, 422, 429];
+const INVALID_URL: &str = "ACCOUNTING_URL must start with https:// or http://, without credentials, \
+    a query string or a fragment";
 
 #[derive(Clone)]
 pub(crate) struct Accounting {
@@ -25,8 +27,8 @@ impl Accounting {
         }
         let invoices = Url::parse(&format!("{}/invoices", url.trim_end_matches('/')))
             .ok()
-            .filter(Url::has_host)
-            .ok_or("ACCOUNTING_URL must be a URL, such as http://127.0.0.1:8090")?;
+            .filter(is_supported)
+            .ok_or(INVALID_URL)?;
         let http = Client::builder()
             .connect_timeout(Duration::from_secs(2))
             .timeout(Duration::from_secs(7))
@@ -97,6 +99,14 @@ impl Accounting {
         }
         Err(CallError::not_done("no invoice found"))
     }
+}
+
+/// After a query string or a fragment, `/invoices` would not be part of the path.
+fn is_supported(url: &Url) -> bool {
+    matches!(url.scheme(), "https" | "http")
+        && !url.authority().contains('@')
+        && url.query().is_none()
+        && url.fragment().is_none()
 }
 
 /// Reads an amount for a comparison only. An API may return `"119.00"` as `119`.

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// The statuses with which your provider refuses a request without acting.
 const REFUSED: [u16; 6] = [400, 401, 403, 404, 422, 429];
+const INVALID_URL: &str = "PROVIDER_URL must start with https:// or http://, without credentials, \
+    a query string or a fragment";
 
 /// Opens a new connection for each request.
 #[derive(Clone)]
@@ -19,8 +21,11 @@ pub struct Provider {
 impl Provider {
     /// Creates a client for `PROVIDER_URL`.
     pub fn from_env() -> Result<Self, BoxError> {
-        let url = std::env::var("PROVIDER_URL").map_err(|_| "set PROVIDER_URL")?;
-        let url = url.trim_end_matches('/').to_owned();
+        let url = Url::parse(&std::env::var("PROVIDER_URL").unwrap_or_default())
+            .ok()
+            .filter(is_base_url)
+            .ok_or(INVALID_URL)?;
+        let url = url.as_str().trim_end_matches('/').to_owned();
         let http = Client::builder()
             .connect_timeout(Duration::from_secs(2))
             .timeout(Duration::from_secs(7))
@@ -68,4 +73,11 @@ impl Provider {
         let response = self.http.get(url).send().await?;
         Ok(response.error_for_status()?.json().await?)
     }
+}
+
+fn is_base_url(url: &Url) -> bool {
+    matches!(url.scheme(), "https" | "http")
+        && !url.authority().contains('@')
+        && url.query().is_none()
+        && url.fragment().is_none()
 }

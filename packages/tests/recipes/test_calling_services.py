@@ -60,8 +60,8 @@ class Calls:
             self.assertFalse(self.commits(message))
             self.assertEqual(self.unknown_calls(), [], cause)
 
-    def assert_fails_without_calling(self, message):
-        self.assertFalse(self.commits(message))
+    def startup_error(self, message):
+        return self.function.invoke({"path": f"{self.sample}.handler", "Records": [message]})["error"]
 
     def unknown_calls(self):
         return [id for (id,) in self.sql("SELECT id FROM lambda_inbox.inbox_call WHERE result IS NULL ORDER BY started_at")]
@@ -104,10 +104,18 @@ class Calls:
         self.assertTrue(self.commits(attempt))
         self.assertEqual(cards.references(), ["72"])
 
-    def test_a_url_without_a_scheme_leaves_no_call_unknown(self):
-        self.prepare("credit_report", PROVIDER_URL=Provider(self).url.replace("http://127.0.0.1", "localhost"))
-        self.assert_fails_without_calling(message(id="l-1", company="c-1"))
-        self.assertEqual(self.unknown_calls(), [])
+    def test_an_unusable_url_is_refused_at_startup_without_being_quoted(self):
+        provider, loan = Provider(self), message(id="l-1", company="c-1")
+        provider.start()
+        address = provider.url.removeprefix("http://")
+        for url in "", address, f"ftp://{address}", f"http://shop:k-4711@{address}", f"{provider.url}/v1?key=k-4711", f"{provider.url}#top":
+            self.prepare("credit_report", PROVIDER_URL=url)
+            error = self.startup_error(loan)
+            self.assertIn("PROVIDER_URL must start with https://", error, url)
+            self.assertNotIn("k-4711", error)
+        self.prepare("credit_report", PROVIDER_URL=provider.url.upper() + "/@shop/v1/")
+        self.assertTrue(self.commits(loan))
+        self.assertEqual(provider.references(), ["l-1"])
 
     def test_a_second_card_is_charged_after_a_decline(self):
         cards = self.provider_for("charge_card")
@@ -171,31 +179,18 @@ class Calls:
 class Node(Calls, Case):
     language = "node"
 
-    def assert_fails_without_calling(self, message):
-        response = self.function.invoke({"path": f"{self.sample}.handler", "Records": [message]})
-        self.assertIn("PROVIDER_URL must start with https://", response["error"])
-
-    def test_a_url_with_a_query_or_a_fragment_is_refused(self):
-        provider = Provider(self)
-        provider.start()
-        for suffix in "/v1?key=k", "/v1#top":
-            self.prepare("credit_report", PROVIDER_URL=provider.url + suffix)
-            self.assert_fails_without_calling(message(id="l-1", company="c-1"))
-        self.prepare("credit_report", PROVIDER_URL=provider.url.upper() + "/@shop/v1")
-        self.assertTrue(self.commits(message(id="l-1", company="c-1")))
-        self.assertEqual(provider.references(), ["l-1"])
-
 
 class Python(Calls, Case):
-    def test_an_api_key_with_a_newline_is_not_done_and_stays_out_of_the_error(self):
+    def test_an_api_key_with_a_newline_stays_out_of_the_errors_and_only_a_call_is_not_done(self):
         provider = Provider(self)
         provider.start()
-        program = "import provider, sys; provider.client.headers['Authorization'] = sys.argv[1]; provider.post('/notices', '{}')"
         variables = os.environ | {"PROVIDER_URL": provider.url, "PYTHONPATH": str(ROOT / "packages/python")}
-        command = [sys.executable, "-B", "-c", program, "Bearer k-4711\n"]
-        ended = subprocess.run(command, cwd=RECIPES / "python", env=variables, capture_output=True, text=True, check=False)
-        self.assertIn("NotDone: a header is invalid", ended.stderr)
-        self.assertNotIn("k-4711", ended.stderr)
+        for request, error in ("post('/charges', '{}')", "NotDone"), ("search('/charges', 'a-1')", "ValueError"):
+            program = f"import provider, sys; provider.client.headers['Authorization'] = sys.argv[1]; provider.{request}"
+            command = [sys.executable, "-B", "-c", program, "Bearer k-4711\n"]
+            ended = subprocess.run(command, cwd=RECIPES / "python", env=variables, capture_output=True, text=True, check=False)
+            self.assertIn(f"{error}: a header is invalid", ended.stderr)
+            self.assertNotIn("k-4711", ended.stderr)
 
 
 class Rust(Calls, Case):
@@ -204,11 +199,16 @@ class Rust(Calls, Case):
         settings = {"DATABASE_URL": self.database.url, "LAMBDA_INBOX_EVENT_FILE": "/dev/stdin", "LAMBDA_INBOX_CONNECTIONS": "1"}
         self.variables = os.environ | settings | variables
 
-    def commits(self, *records):
+    def run_sample(self, *records):
         binary = Path(MODULES).parents[2] / "debug" / self.sample.replace("_", "-").replace("welcome", "welcome-email")
-        ended = subprocess.run(
-            [binary], input=json.dumps({"Records": records}), env=self.variables, capture_output=True, text=True, check=False
-        )
+        event = json.dumps({"Records": records})
+        return subprocess.run([binary], input=event, env=self.variables, capture_output=True, text=True, check=False)
+
+    def startup_error(self, message):
+        return self.run_sample(message).stderr
+
+    def commits(self, *records):
+        ended = self.run_sample(*records)
         if ended.returncode:
             self.assertIn("SQS would deliver", ended.stderr)
         return ended.returncode == 0

@@ -4,7 +4,7 @@ use super::hub::Hub;
 use super::sample::message;
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::event::{Record, event};
-use lambda_inbox_tests::killed_at;
+use lambda_inbox_tests::{binary, killed_at};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -124,5 +124,23 @@ async fn an_invoice_is_sent_again_only_after_a_refusal_or_a_valid_search_without
     for (status, found, expected) in deliveries {
         let requests = requests_for(&mut hub, &api, status, found.clone()).await;
         assert_eq!(requests, expected, "{status}, {found}");
+    }
+}
+
+#[test]
+fn an_unusable_url_is_refused_at_startup_without_being_quoted() {
+    for url in [
+        "127.0.0.1:9",
+        "ftp://127.0.0.1:9",
+        "http://shop:k-4711@127.0.0.1:9",
+        "http://127.0.0.1:9/v1?key=k-4711",
+        "http://127.0.0.1:9#top",
+    ] {
+        let mut function = Command::new(binary("edi-invoic"));
+        function.env("DATABASE_URL", "postgres://hub@127.0.0.1:9/hub");
+        let output = function.env("ACCOUNTING_URL", url).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(error.contains("ACCOUNTING_URL must"), "{url}: {error}");
+        assert!(!error.contains("k-4711"), "{error}");
     }
 }

@@ -1,13 +1,19 @@
 import os
+import re
 from typing import Any
 
 import httpx
 from lambda_inbox import NotDone
 
+PROVIDER_URL = os.environ.get("PROVIDER_URL", "")
+if not re.fullmatch(r"https?://[^@/?#]+(/[^?#]*)?", PROVIDER_URL, re.IGNORECASE):
+    raise ValueError("PROVIDER_URL must start with https:// or http://, without credentials, a query string or a fragment")
 # The statuses with which your provider refuses a request without acting.
 REFUSED = {400, 401, 403, 404, 422, 429}
+# Replaces the message from httpx, which quotes the header, and so could log your API key.
+INVALID_HEADER = "a header is invalid, for example because it ends with a newline"
 client = httpx.Client(
-    base_url=os.environ["PROVIDER_URL"],
+    base_url=PROVIDER_URL,
     timeout=httpx.Timeout(5, connect=2),
     headers={"Connection": "close"},
 )
@@ -17,10 +23,10 @@ def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
     """Returns the JSON body if the status is 2xx or in `accepted`."""
     try:
         response = client.post(path, content=body, headers={"Content-Type": "application/json"})
-    except (httpx.ConnectError, httpx.ConnectTimeout, httpx.UnsupportedProtocol) as error:
+    except (httpx.ConnectError, httpx.ConnectTimeout) as error:
         raise NotDone("cannot connect") from error
-    except httpx.LocalProtocolError:  # Its message quotes the header, which may be your API key.
-        raise NotDone("a header is invalid, for example because it ends with a newline") from None
+    except httpx.LocalProtocolError:
+        raise NotDone(INVALID_HEADER) from None
     if response.is_success or response.status_code in accepted:
         return response.json() if response.content else None
     reason = f"status {response.status_code}"
@@ -29,4 +35,8 @@ def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
 
 def search(path: str, reference: str) -> Any:
     """Never raises NotDone, because a failed search proves nothing."""
-    return client.get(path, params={"reference": reference}).raise_for_status().json()
+    try:
+        response = client.get(path, params={"reference": reference})
+    except httpx.LocalProtocolError:
+        raise ValueError(INVALID_HEADER) from None
+    return response.raise_for_status().json()
