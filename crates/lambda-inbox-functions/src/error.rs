@@ -171,8 +171,9 @@ pub enum FunctionError {
     /// The attempt to resolve belongs to another consumer, or has been resolved or replaced.
     #[error(
         "nothing was changed: no selected call has this attempt; it may have been resolved or \
-         replaced, so run `inboxctl calls` again; to change a stored result, use \
-         `done --replace --result`"
+         replaced, so run `inboxctl calls` again; to change the result of a call that is done, \
+         use `done --replace --result`; to correct a `not-done`, pause the consumer, and see \
+         \"A call with an unknown outcome\" in lambda-inbox's docs/runbooks/redrive.md"
     )]
     NoSuchAttempt,
 }

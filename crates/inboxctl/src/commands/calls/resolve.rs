@@ -81,7 +81,8 @@ impl Resolution {
         match self {
             Self::NotDone { .. } => (
                 "not done",
-                "The next delivery makes the call, so if the service has already acted, it acts TWICE.",
+                "The next delivery makes the call without running its `check`, so if the service has \
+                 already acted, it acts TWICE.",
             ),
             Self::Done { replace: true, .. } => (
                 "done",

@@ -20,7 +20,7 @@ pub(crate) async fn check(common: &Common, database: &DatabaseFacts) -> Report {
             location: Location::default(),
             seen: format!("Calls with an unknown outcome: {}.", format_count(count)),
             why: "Unless a call has a check, its message fails until you resolve it.".to_owned(),
-            fix: "inboxctl calls   # then mark them as done or not done".to_owned(),
+            fix: "inboxctl calls   # lists them, and shows how to resolve them".to_owned(),
         }),
         Err(_) if database.schema_version < Some(FIRST_SCHEMA_VERSION) => {}
         Err(_) => {
