@@ -25,9 +25,9 @@ impl Accounting {
         if url.is_empty() {
             return Ok(None);
         }
-        let invoices = Url::parse(&format!("{}/invoices", url.trim_end_matches('/')))
+        let invoices = Url::parse(&format!("{}/invoices", url.trim().trim_end_matches('/')))
             .ok()
-            .filter(is_supported)
+            .filter(is_plain_http_url)
             .ok_or(INVALID_URL)?;
         let http = Client::builder()
             .connect_timeout(Duration::from_secs(2))
@@ -101,10 +101,11 @@ impl Accounting {
     }
 }
 
-/// After a query string or a fragment, `/invoices` would not be part of the path.
-fn is_supported(url: &Url) -> bool {
+/// After an empty host, a query string or a fragment, `/invoices` would not be part of the path.
+fn is_plain_http_url(url: &Url) -> bool {
     matches!(url.scheme(), "https" | "http")
         && !url.authority().contains('@')
+        && url.path().ends_with("/invoices")
         && url.query().is_none()
         && url.fragment().is_none()
 }

@@ -108,12 +108,13 @@ class Calls:
         provider, loan = Provider(self), message(id="l-1", company="c-1")
         provider.start()
         address = provider.url.removeprefix("http://")
-        for url in "", address, f"ftp://{address}", f"http://shop:k-4711@{address}", f"{provider.url}/v1?key=k-4711", f"{provider.url}#top":
+        with_secrets = f"http://shop:k-4711@{address}", f"http://shop:k-4711/x@{address}", f"{provider.url}/v1?key=k-4711"
+        for url in "", address, f"ftp://{address}", "http://:9", f"{provider.url}#top", *with_secrets:
             self.prepare("credit_report", PROVIDER_URL=url)
             error = self.startup_error(loan)
             self.assertIn("PROVIDER_URL must start with https://", error, url)
             self.assertNotIn("k-4711", error)
-        self.prepare("credit_report", PROVIDER_URL=provider.url.upper() + "/@shop/v1/")
+        self.prepare("credit_report", PROVIDER_URL=f" {provider.url.upper()}/@shop/v1/ \n")
         self.assertTrue(self.commits(loan))
         self.assertEqual(provider.references(), ["l-1"])
 
@@ -181,6 +182,10 @@ class Node(Calls, Case):
 
 
 class Python(Calls, Case):
+    def test_a_host_name_that_cannot_be_encoded_is_refused_at_startup(self):
+        self.prepare("credit_report", PROVIDER_URL="http://.localhost:9")
+        self.assertIn("PROVIDER_URL must start with https://", self.startup_error(message(id="l-1", company="c-1")))
+
     def test_an_api_key_with_a_newline_stays_out_of_the_errors_and_only_a_call_is_not_done(self):
         provider = Provider(self)
         provider.start()

@@ -105,6 +105,7 @@ async fn requests_for(hub: &mut Hub, api: &MockServer, status: u16, found: Value
     let verdict = hub.send(&interchange("MILL", 1, "119.00")).await;
     assert_eq!(verdict.outcome, "failed", "{verdict:?}");
     let requests = api.received_requests().await.unwrap();
+    assert!(requests.iter().all(|sent| sent.url.path() == "/invoices"));
     let methods = requests.iter().map(|request| request.method.to_string());
     methods.collect()
 }
@@ -112,7 +113,8 @@ async fn requests_for(hub: &mut Hub, api: &MockServer, status: u16, found: Value
 #[tokio::test]
 async fn an_invoice_is_sent_again_only_after_a_refusal_or_a_valid_search_without_it() {
     let api = MockServer::start().await;
-    let mut hub = Hub::open_with(&[("ACCOUNTING_URL", &api.uri())]).await;
+    let pasted_url = format!("{}/ \n", api.uri());
+    let mut hub = Hub::open_with(&[("ACCOUNTING_URL", &pasted_url)]).await;
     let deliveries: [(u16, Value, &[&str]); 6] = [
         (429, json!([]), &["POST"]),
         (500, json!([]), &["POST"]),
@@ -131,6 +133,7 @@ async fn an_invoice_is_sent_again_only_after_a_refusal_or_a_valid_search_without
 fn an_unusable_url_is_refused_at_startup_without_being_quoted() {
     for url in [
         "127.0.0.1:9",
+        "https://",
         "ftp://127.0.0.1:9",
         "http://shop:k-4711@127.0.0.1:9",
         "http://127.0.0.1:9/v1?key=k-4711",

@@ -1,8 +1,8 @@
 import { NotDone } from 'lambda-inbox';
 import { Agent, fetch, type RequestInit } from 'undici';
 
-const providerUrl = process.env.PROVIDER_URL ?? '';
-if (!/^https?:\/\/[^@/?#]+(\/[^?#]*)?$/i.test(providerUrl)) {
+const providerUrl = process.env.PROVIDER_URL?.trim() ?? '';
+if (!URL.canParse(providerUrl) || !/^https?:\/\/[^@/?#]+(\/[^?#]*)?$/i.test(providerUrl)) {
   throw new Error('PROVIDER_URL must start with https:// or http://, without credentials, a query string or a fragment');
 }
 const base = new URL(providerUrl);

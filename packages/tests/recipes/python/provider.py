@@ -5,8 +5,9 @@ from typing import Any
 import httpx
 from lambda_inbox import NotDone
 
-PROVIDER_URL = os.environ.get("PROVIDER_URL", "")
-if not re.fullmatch(r"https?://[^@/?#]+(/[^?#]*)?", PROVIDER_URL, re.IGNORECASE):
+PROVIDER_URL = os.environ.get("PROVIDER_URL", "").strip()
+HOST = r"([\w-]+\.)*[\w-]+\.?|\[[\da-f:.]+\]"  # A name, or an IP address.
+if not re.fullmatch(rf"https?://({HOST})(:\d+)?(/[^?#]*)?", PROVIDER_URL, re.IGNORECASE):
     raise ValueError("PROVIDER_URL must start with https:// or http://, without credentials, a query string or a fragment")
 # The statuses with which your provider refuses a request without acting.
 REFUSED = {400, 401, 403, 404, 422, 429}
