@@ -1150,8 +1150,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        The consumer received a message that can never be processed, or one whose call to another service has an unknown outcome. Its
-        log shows the message and the reason. See "Poison and mismatched messages" in docs/guide/operating.md.
+        The consumer received a message that can never be processed, or a call to another service has an unknown outcome and no check.
+        Its log shows the message and the reason. See "Poison and mismatched messages" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.poison
       Dimensions: *Consumer

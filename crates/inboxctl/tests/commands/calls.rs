@@ -398,12 +398,12 @@ async fn the_runbook_resolves_the_200_calls_of_an_outage_and_no_others() {
 async fn an_operator_is_warned_about_a_check_and_told_how_to_correct_not_done() {
     let world = world().await;
     let list = world.line("calls").good();
-    assert!(list.contains("If the handler has a `check`"), "{list}");
+    assert!(list.contains("If a call has a `check`"), "{list}");
     let preview = world.line(&format!("calls not-done {ENDED} --dry-run"));
     assert!(preview.good().contains("without running its `check`"));
 
     world.line(&format!("calls not-done {ENDED} --yes")).good();
     let correction = format!("calls done {ENDED} --replace --result ch_1 --yes");
     let error = world.line(&correction).failed(3);
-    assert!(error.contains("to correct a `not-done`, pause"), "{error}");
+    assert!(error.contains("by mistake, pause the consumer"), "{error}");
 }

@@ -24,9 +24,12 @@ Examples:
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result ch_3PqK8w
   inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
 
-const RESOLVE_HINT: &str =
-    "If the handler has a `check` for a call, a redelivery or a redrive resolves that call.
-Look up the ID of each other unknown call in its service, and then run:
+const RESOLVE_HINT: &str = "\
+If a call has a `check`, the next delivery runs it, so you only need to redrive. If the
+service's search is behind, pause the consumer until it catches up, or the call is repeated.
+
+If the log says \"is unknown, so it was not repeated\", or the `check` keeps failing,
+look up the call's ID in the service, and then run:
   inboxctl calls done ATTEMPT --result VALUE   if the service has acted
   inboxctl calls not-done ATTEMPT...           if it certainly has not
 ";
