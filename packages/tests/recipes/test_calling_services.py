@@ -114,6 +114,7 @@ class Calls:
             error = self.startup_error(loan)
             self.assertIn("PROVIDER_URL must start with https://", error, url)
             self.assertNotIn("k-4711", error)
+            self.assertEqual(self.unknown_calls(), [], url)
         self.prepare("credit_report", PROVIDER_URL=f" {provider.url.upper()}/@shop/v1/ \n")
         self.assertTrue(self.commits(loan))
         self.assertEqual(provider.references(), ["l-1"])
@@ -210,7 +211,9 @@ class Rust(Calls, Case):
         return subprocess.run([binary], input=event, env=self.variables, capture_output=True, text=True, check=False)
 
     def startup_error(self, message):
-        return self.run_sample(message).stderr
+        ended = self.run_sample(message)
+        self.assertNotEqual(ended.returncode, 0)
+        return ended.stderr
 
     def commits(self, *records):
         ended = self.run_sample(*records)
