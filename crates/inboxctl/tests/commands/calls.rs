@@ -399,6 +399,8 @@ async fn an_operator_is_warned_about_a_check_and_told_how_to_correct_not_done() 
     let world = world().await;
     let list = world.line("calls").good();
     assert!(list.contains("If a call has a `check`"), "{list}");
+    let (before_redrive, _) = list.split_once("Redrive the message").unwrap();
+    assert!(before_redrive.contains("pause the consumer"), "{list}");
     let preview = world.line(&format!("calls not-done {ENDED} --dry-run"));
     assert!(preview.good().contains("without running its `check`"));
 

@@ -25,9 +25,10 @@ Examples:
   inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
 
 const RESOLVE_HINT: &str = "\
-If a call has a `check`, the next delivery runs it, so you only need to redrive the message or
-retry the parked record. If the service's search is behind, pause the consumer until it catches
-up. Otherwise the call is repeated.
+If a call has a `check`, the next delivery runs it, and repeats the call if it finds nothing.
+  1. If the service has a backlog or its search is behind, pause the consumer now, because
+     `check` can miss a call that succeeded. Resume when the service has caught up.
+  2. Redrive the message, or retry the parked record.
 
 If the log says \"is unknown, so it was not repeated\", or the `check` keeps failing,
 look up the call's ID in the service, and then run:
