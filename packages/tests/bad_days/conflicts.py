@@ -10,6 +10,9 @@ from support.waiting import wait_until
 
 GATE = "SELECT gate()"
 FIRST, SECOND = (f"UPDATE account SET balance = balance + 1 WHERE id = {id}" for id in (1, 2))
+# The rival waits for the table instead of the row, because Postgres grants a released table lock to its waiter. A released row goes to
+# whichever session updates it first, so the handler's second run could overtake a slow rival and deadlock again.
+REVERSE_ORDER = f"{SECOND}; LOCK TABLE account IN SHARE MODE; {FIRST}"
 TAKE_SEAT = "INSERT INTO seat SELECT '{}' WHERE NOT EXISTS (SELECT FROM seat)"
 OPTION = {"node": "isolationLevel", "python": "isolation_level"}
 
@@ -47,7 +50,7 @@ class Conflicts:
         self.assertEqual([function.metric(it) for it in ("processed", "failed", "outages")], [3, 0, 0], function.logged())
 
     def deadlocks(self, function, second, **setup):
-        self.runs_again(function, message("runs", "hall", sql=[FIRST, GATE, second]), f"{SECOND}; {FIRST}", **setup)
+        self.runs_again(function, message("runs", "hall", sql=[FIRST, GATE, second]), REVERSE_ORDER, **setup)
         self.assertEqual(function.column("SELECT balance FROM account"), [2, 2])
 
     @row("conflict")
@@ -69,7 +72,7 @@ class Conflicts:
         queue = emulator.Queue()
         sql = [FIRST, GATE, f"INSERT INTO at_commit VALUES ('{SECOND}')"]
         contested = message("publishes and runs", "hall", sql=sql, to=queue.arn, text="sold")
-        self.runs_again(function, contested, f"{SECOND}; {FIRST}", options={"sqs": True} if is_plain(function) else {})
+        self.runs_again(function, contested, REVERSE_ORDER, options={"sqs": True} if is_plain(function) else {})
         (status,) = function.column("SELECT status FROM lambda_inbox.outbox")
         # On a slow machine, the function may leave the sending to the relay.
         self.assertIn([it["body"] for it in queue.drain()], [["sold"]] if status == "sent" else [[], ["sold"]])
