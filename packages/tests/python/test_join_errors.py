@@ -166,7 +166,8 @@ class Errors(Existing):
             transaction(engine, "SELECT pg_advisory_xact_lock(1)", put("a"))
             if not rival.ident:
                 rival.start()
-                wait_until(lambda: self.database.one("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory'"))
+                waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"
+                wait_until(lambda: self.database.one(waiting))
             with suppress(Exception):
                 transaction(engine, "SET LOCAL deadlock_timeout = '10ms'", "SELECT pg_advisory_xact_lock(2)", put("b"))
 
