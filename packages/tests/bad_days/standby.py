@@ -48,6 +48,8 @@ class Standby:
             self.assert_kept(function, records, "after pg_terminate_backend")
 
         self.choose("standby")
+        # A queue's first batch runs the deployment check, whose COMMIT must not be mistaken for the message's.
+        self.together(lambda function: self.assert_back(function, batch(1, group="ledger"), []))
         self.while_the_standby_is_away(records, step)
 
     def finds_a_key_that_the_standby_lacks(self, **setup):
