@@ -10,8 +10,8 @@ from support.waiting import wait_until
 
 GATE = "SELECT gate()"
 FIRST, SECOND = (f"UPDATE account SET balance = balance + 1 WHERE id = {id}" for id in (1, 2))
-# The rival waits for the table instead of the row, because Postgres grants a released table lock to its waiter. A released row goes to
-# whichever session updates it first, so the handler's second run could overtake a slow rival and deadlock again.
+# The rival updates the rows in reverse order. LOCK TABLE makes the handler's retry wait for it: Postgres hands a table lock to the
+# next waiter, but an unlocked row to whoever gets there first. Without it, the retry could overtake the rival and deadlock again.
 REVERSE_ORDER = f"{SECOND}; LOCK TABLE account IN SHARE MODE; {FIRST}"
 TAKE_SEAT = "INSERT INTO seat SELECT '{}' WHERE NOT EXISTS (SELECT FROM seat)"
 OPTION = {"node": "isolationLevel", "python": "isolation_level"}
