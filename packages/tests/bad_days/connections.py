@@ -3,7 +3,6 @@
 from bad_days.stage import FEW_SECONDS, batch, has_pool, is_held, is_plain, row
 from support.create_inbox import message
 from support.events import kinesis
-from support.waiting import wait_for_transactions
 
 # Long enough for a message to succeed on a busy machine, after the inbox has waited half of this time for a silent connection.
 OUTLASTS_SILENCE = 16
@@ -61,8 +60,6 @@ class Connections:
         function.wire.silence()
         done = function.acknowledged(records, seconds=FEW_SECONDS)
         self.assertLessEqual(set(done), set(function.column("SELECT id FROM effect")))
-        # If a message ran out of time, a slow server may still hold its claim.
-        wait_for_transactions(function.database)
         self.assert_recovers(function, records)
 
     @row("silence")
