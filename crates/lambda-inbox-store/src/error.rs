@@ -1,8 +1,8 @@
 //! Classifies database errors by SQLSTATE and stage. An error's message is never used for this,
 //! because the server translates its messages and changes them between versions.
 
-use crate::schema::{POOLER_FOUND, TIME_ORDERED_TABLE};
-use lambda_inbox_connect::{ConnectError, sources};
+use crate::schema::{OutdatedSchema, POOLER_FOUND, SCHEMA_OUTDATED, TIME_ORDERED_TABLE};
+use lambda_inbox_connect::{ConnectError, sources, sqlstate};
 use sqlx::error::DatabaseError;
 use sqlx::postgres::{PgDatabaseError, PgErrorPosition};
 use std::borrow::Cow;
@@ -55,7 +55,8 @@ pub enum ErrorKind {
 pub struct StoreError {
     stage: Stage,
     kind: ErrorKind,
-    // One of `sqlx::Error`, `io::Error`, `ConnectError`, `CitusTable` and `StatementRefused`.
+    // One of `sqlx::Error`, `io::Error`, `ConnectError`, `OutdatedSchema`, `CitusTable` and
+    // `StatementRefused`.
     source: Box<dyn Error + Send + Sync>,
 }
 
@@ -64,6 +65,10 @@ lambda_inbox_connect::debug_is_text!(StoreError);
 impl StoreError {
     pub(crate) fn new(stage: Stage, source: sqlx::Error) -> Self {
         let kind = classify(stage, &source);
+        if stage == Stage::Begin && sqlstate(&source).as_deref() == Some(SCHEMA_OUTDATED) {
+            // The server's message is about the logarithm that raised the error.
+            return Self::with_source(stage, kind, OutdatedSchema);
+        }
         match redact(stage, &source) {
             Some(redacted) => Self::with_source(stage, kind, redacted),
             None => Self::with_source(stage, kind, source),
@@ -183,6 +188,9 @@ impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.source.is::<CitusTable>() {
             return f.write_str("an SQL-statement handler cannot use the tables of Citus");
+        }
+        if self.source.is::<OutdatedSchema>() {
+            return f.write_str("the inbox cannot be used");
         }
         let refused = self.source.downcast_ref::<StatementRefused>();
         if refused.is_some_and(|refused| refused.code == "22P05") {
@@ -337,7 +345,7 @@ pub(crate) fn classify(stage: Stage, error: &sqlx::Error) -> ErrorKind {
         };
     };
     match (stage, server_error.code()) {
-        (Begin, DIVISION_BY_ZERO) => ErrorKind::Setup,
+        (Begin, DIVISION_BY_ZERO | SCHEMA_OUTDATED) => ErrorKind::Setup,
         // A pooler was detected. Reconnecting helps, because the next connection is configured for
         // it.
         (Begin, POOLER_FOUND) => ErrorKind::Connection,

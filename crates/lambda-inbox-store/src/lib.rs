@@ -54,7 +54,7 @@ pub use prune::{
     BatchRowsError, ConsumerPruned, GRACE, ParkedBacklog, PartitionPruned, PruneError, PruneReport,
     Pruner, PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
-pub use schema::{Layout, Profile, Schema, SchemaError, Table};
+pub use schema::{Layout, OutdatedSchema, Profile, SCHEMA_VERSION_MIN, Schema, SchemaError, Table};
 pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
     CITUS_WARNING, DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION,

@@ -2,10 +2,12 @@
 //! server.
 
 mod name;
+mod version;
 
 use lambda_inbox_connect::DIRECT_MARK;
 pub(crate) use name::{INVALID_IDENTIFIER, dollar_quote, validate_identifier};
 pub use name::{Schema, SchemaError};
+pub use version::{OutdatedSchema, SCHEMA_VERSION_MIN};
 
 /// The name of the time-ordered layout's table.
 pub(crate) const TIME_ORDERED_TABLE: &str = "inbox_by_time";
@@ -76,6 +78,10 @@ pub enum Profile {
 /// not mention.
 pub(crate) const POOLER_FOUND: &str = "2201G";
 
+/// [`Table::check_sql`] fails with this SQLSTATE if the schema is older than
+/// [`SCHEMA_VERSION_MIN`].
+pub(crate) const SCHEMA_OUTDATED: &str = "2201E";
+
 /// The table that stores a consumer's keys. Converting a [`Schema`] into a `Table` selects the
 /// keyed layout and a direct connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,9 +108,9 @@ impl Table {
         self.schema.table(self.layout.table_name())
     }
 
-    /// Returns a query that checks the table. It fails with a division by zero if the primary key
-    /// or the commit trigger is missing. That trigger stops a handler from committing the claim
-    /// itself.
+    /// Returns a query that checks the table. It fails with [`SCHEMA_OUTDATED`] if the schema must
+    /// be migrated, and with a division by zero if the primary key or the commit trigger is
+    /// missing. That trigger stops a handler from committing the claim itself.
     ///
     /// With the direct profile, the query also checks for the setting `DIRECT_MARK`, which the
     /// client sends as a startup option. If the session lacks it, a pooler has dropped the option,
@@ -123,8 +129,11 @@ impl Table {
         // Every new direct connection runs this query, so it avoids joins and aggregates, which
         // would make the session load much more of the catalog.
         let table_oid = format!("'{inbox}'::regclass::oid");
+        // `ln` raises `SCHEMA_OUTDATED` if its argument is 0.
+        let is_current = self.schema.is_current_sql();
         format!(
-            "SELECT 1 / (EXISTS (SELECT FROM pg_constraint WHERE conrelid = {table_oid} AND contype = 'p') \
+            "SELECT ln(({is_current})::int::float8), \
+             1 / (EXISTS (SELECT FROM pg_constraint WHERE conrelid = {table_oid} AND contype = 'p') \
                AND EXISTS (SELECT FROM pg_trigger \
                  WHERE tgrelid = {table_oid} AND tgname = '{name}_commit' AND tgenabled = 'A'))::int{pooler_check}"
         )
