@@ -20,5 +20,6 @@ mod clock;
 mod cluster;
 mod connecting;
 mod faults;
+mod stored;
 mod support;
 mod time;

@@ -15,6 +15,12 @@ const ANSWERS: &str = concat!(
     "/../../tests/dynamodb/answers.json"
 );
 
+/// The item that release 0.1.3 stored for the message `old`.
+const STORED_KEY: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../tests/conformance/stored/dynamodb_key.json"
+);
+
 async fn start() -> (TestDynamoDb, Stage) {
     let (server, client) = start_dynamodb().await;
     server.plan("keys", &json!({})).await.unwrap();
@@ -35,6 +41,19 @@ async fn effects(server: &TestDynamoDb, id: &str) -> u64 {
 async fn requests(server: &TestDynamoDb) -> [u64; 2] {
     let seen = server.seen("keys").await.unwrap();
     ["BatchGetItem", "TransactWriteItems"].map(|it| seen["requests"][it].as_u64().unwrap_or(0))
+}
+
+#[tokio::test]
+async fn the_item_of_an_earlier_release_is_understood() {
+    let (server, stage) = start().await;
+    let item: Value = serde_json::from_slice(&std::fs::read(STORED_KEY).unwrap()).unwrap();
+    let request = json!({"TableName": "keys", "Item": item});
+    server.call("PutItem", &request).await.unwrap();
+
+    let records = ["old", "new"].map(|id| message(id, r#"{"amount": 30}"#));
+    assert_eq!(stage.deliver(records).await, Ok(vec![]));
+    assert_eq!(stage.outcomes(), [Duplicate, Processed]);
+    assert_eq!(stage.runs(), ["new"]);
 }
 
 #[tokio::test]

@@ -2,5 +2,6 @@
 
 #[cfg(feature = "edi")]
 mod edi;
+mod stored;
 pub(crate) mod strategies;
 mod weak_ids;
