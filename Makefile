@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-all test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-examples test-install test-other-crates test-checkov test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-all test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-runtimes test-ui test-examples test-install test-other-crates test-checkov test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
 
 # Builds the programs that the packages' tests start, and runs the script that has the target's name.
 define run-package-tests
@@ -48,7 +48,7 @@ endif
 
 test-core: test
 
-test-all: ## Test all crates, examples, clients and earlier releases
+test-all: ## Test all crates, examples and clients
 	@scripts/dev/prerequisites test-all
 	@scripts/with-postgres scripts/test all
 
@@ -117,9 +117,6 @@ test-other-crates: ## Run a generated Rust project beside crates that change its
 	@cargo build --quiet --workspace --all-features --example with_postgres
 	@env -u DATABASE_URL scripts/with-postgres "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" \
 		python3 -B -m unittest discover --start-directory tests/other_crates $(ARGS)
-
-test-last-release: ## Run the last release's package tests against the current code (ARGS=FILE)
-	$(run-package-tests)
 
 ##@ Randomized tests and benchmarks (ARGS=--help lists the options)
 

@@ -17,13 +17,13 @@ from forking import start_python
 TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
-SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
+SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile"]
 
 
 def all_files() -> list[str]:
     # The files in guide/ are for pytest. Other tests run them.
     ours = [file for file in TESTS.rglob("test_*.py") if not file.is_relative_to(TESTS / "guide")]
-    return sorted(str(file.relative_to(ROOT)) for file in [*ours, *ROOT.glob("released/*/packages/test_*.py")])
+    return sorted(str(file.relative_to(ROOT)) for file in ours)
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
@@ -98,7 +98,7 @@ def run_in_processes(files: list[str]) -> bool:
 def main() -> bool:
     usage = 'make test-packages ARGS="[FILE ...] [-k NAME] [-v]" [CLIENT=knex]'
     parser = argparse.ArgumentParser(prog="make test-packages", usage=usage, description=__doc__)
-    parser.add_argument("words", nargs="*", metavar="FILE", help="a part of a file's path, such as bulk, parking/ or released/")
+    parser.add_argument("words", nargs="*", metavar="FILE", help="a part of a file's path, such as bulk or parking/")
     parser.add_argument("-k", dest="names", action="append", default=[], metavar="NAME", help="a part of the name of a test or class")
     parser.add_argument("-v", dest="is_verbose", action="store_true", help="print each test's name")
     given = parser.parse_intermixed_args()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 # Users don't see the tests' commands, and the bundles only repeat the templates.
-NOT_PRINTED = [":!released", ":!tests", ":!packages/tests", ":!*/templates.json"]
+NOT_PRINTED = [":!tests", ":!packages/tests", ":!*/templates.json"]
 
 NPX = re.compile(r"\bnpx (?!--no-install\b)[^`\n]+")
 INSTALLERS = (

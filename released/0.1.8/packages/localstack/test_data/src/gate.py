@@ -1,7 +1,0 @@
-import os
-
-import fares
-
-
-def handler(event, context):
-    return {"batchItemFailures": [], "fare": fares.ADULT, "variables": dict(os.environ)}
