@@ -1,4 +1,4 @@
-"""Installs release 0.1.3 from git, moves the repository on to the last commit, and types the lines of docs/upgrading.md."""
+"""Installs release 0.1.10 from git, moves the repository on to the last commit, and types the lines of docs/upgrading.md."""
 
 import os
 import re
@@ -10,8 +10,12 @@ from pathlib import Path
 
 from test_install import ROOT, TARGET, VERSION, install_lines
 
-RELEASE, LATEST = subprocess.check_output(["git", "rev-parse", "bfa7b66", "HEAD"], cwd=ROOT, text=True).split()
+RELEASE, LATEST = subprocess.check_output(["git", "rev-parse", "045569ac", "HEAD"], cwd=ROOT, text=True).split()
 UPGRADE = dict(re.findall(r"^\| (\w+) \| `(.*)` \|$", (ROOT / "docs/upgrading.md").read_text(), re.MULTILINE))
+
+
+def modules(package):
+    return {file.relative_to(package) for file in package.rglob("*.py")}
 
 
 class Upgrade(unittest.TestCase):
@@ -37,11 +41,11 @@ class Upgrade(unittest.TestCase):
 
     def test_pip_gets_the_new_code_and_leaves_no_old_module(self):
         self.type(f"python3 -m venv .venv && .venv/bin/{install_lines('Python')[0]}")
-        [old_module] = self.project.glob(".venv/lib/*/site-packages/lambda_inbox/_inbox.py")
         self.publish(LATEST)
         self.type(f".venv/bin/{UPGRADE['Python']}")
         self.assertEqual(self.type(".venv/bin/python -m lambda_inbox --version"), f"lambda-inbox {VERSION}\n")
-        self.assertFalse(old_module.exists())
+        [installed] = self.project.glob(".venv/lib/*/site-packages/lambda_inbox")
+        self.assertEqual(modules(installed), modules(self.repository / "packages/python/lambda_inbox"))
 
     def test_npm_gets_the_new_code(self):
         self.type(f"npm init -y && {install_lines('Node')[0]}")
@@ -53,8 +57,8 @@ class Upgrade(unittest.TestCase):
     def test_a_rust_project_of_cargo_add_compiles(self):
         sample = "../repository/crates/inboxctl/sandbox"
         self.type(f"mkdir src && cp {sample}/main.rs src && cp {sample}/manifest.toml Cargo.toml && {install_lines('Rust')[0]}")
-        self.assertRegex((self.project / "Cargo.toml").read_text(), r'lambda-inbox = .*version = "0\.1\.0"')
-        self.compiles_after(UPGRADE["Rust"])
+        self.assertRegex((self.project / "Cargo.toml").read_text(), r'lambda-inbox = .*version = "0\.1\.10"')
+        self.compiles_after(f"""sed -i.old '/^lambda-inbox/s/"0.1.10"/"0.2"/' Cargo.toml && {UPGRADE["Rust"]}""")
 
     def test_a_rust_project_of_init_compiles(self):
         self.type(f'node ../repository/packages/node/cli/main.js init --language rust --from "$INBOX_REPO#{RELEASE}"')
@@ -62,7 +66,7 @@ class Upgrade(unittest.TestCase):
 
     def compiles_after(self, upgrade):
         self.type("cargo generate-lockfile")
-        self.assertEqual(self.versions_of_our_crates(), {"0.1.0"})
+        self.assertEqual(self.versions_of_our_crates(), {"0.1.10"})
         self.publish(LATEST)
         self.type(upgrade)
         self.assertEqual(self.versions_of_our_crates(), {VERSION})

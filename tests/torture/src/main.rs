@@ -182,7 +182,7 @@ async fn main() -> Result<()> {
             options.form == Form::Storm,
             "only `storm` on SQS has --pooler"
         );
-        // It would run other clients' statements.
+        // It takes minutes to build, and the storm without a pooler covers the upgrade.
         options.without.push(Fault::OlderRelease);
     }
     ensure!(

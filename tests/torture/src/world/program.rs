@@ -2,7 +2,7 @@
 
 use super::World;
 use super::service::{ACCOUNT, REGION, Service, arn};
-use crate::faults::{Fault, Plant};
+use crate::faults::Plant;
 use crate::name::name;
 use anyhow::Result;
 use sqlx::ConnectOptions;
@@ -63,15 +63,12 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
         ("LAMBDA_INBOX_LAYOUT", service.layout),
         ("LAMBDA_INBOX_SEND_OUTBOX", "on"),
         ("LAMBDA_INBOX_FAILURE_LOG", "on"),
+        ("LAMBDA_INBOX_ONE_FLUSH", "on"),
         ("LAMBDA_INBOX_TIME_LIMIT_S", "3"),
         ("LAMBDA_INBOX_RETRY_PAUSE_MAX_S", "30"),
         ("LAMBDA_INBOX_POISON_RETRY_S", "1"),
     ];
     all.extend(plain.map(|(name, value)| (name, value.to_owned())));
-    // The older release acknowledges a duplicate without a flush, so it must not run beside this setting.
-    if !world.faults.has(Fault::OlderRelease) {
-        all.push(("LAMBDA_INBOX_ONE_FLUSH", "on".into()));
-    }
     all.extend(world.pooler.get().into_iter().flat_map(|it| it.variables()));
     all.extend(service.next().map(|next| ("NEXT_QUEUE", arn(next.name))));
     all.extend((world.plant == Some(Plant::Leak)).then(|| ("LEAK", "on".into())));
