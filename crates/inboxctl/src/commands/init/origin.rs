@@ -2,6 +2,7 @@
 //! published to a registry.
 
 use crate::call::Error;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
 use regex_lite::Regex;
 use std::path::Path;
 use std::{env, fs};
@@ -10,6 +11,23 @@ use std::{env, fs};
 /// and the commit.
 const GIT_URL: &str =
     r"^(?:git\+)?(https?|ssh|git|file)://(?:([^/]*)@)?([\w.:~%+/-]+)(?:\?[^#@]*)?(?:#([\w./-]+))?$";
+
+/// The characters of a path that must be percent-encoded, so that [`GIT_URL`] accepts it.
+const ENCODED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b':')
+    .remove(b'~')
+    .remove(b'+')
+    .remove(b'/')
+    .remove(b'-');
+
+/// The same for a whole URL, which may already be partly encoded.
+const ENCODED_IN_URL: &AsciiSet = &ENCODED_IN_PATH
+    .remove(b'%')
+    .remove(b'?')
+    .remove(b'#')
+    .remove(b'=');
 
 /// The location of lambda-inbox: either the output folder of `make dist`, or a git URL with an
 /// optional commit. Fields that do not apply are empty.
@@ -36,7 +54,7 @@ impl Origin {
             return Self::from_git(&location);
         };
         if folder.join(".git").exists() || folder.join("HEAD").exists() {
-            let path = percent_encode(folder.as_os_str().as_encoded_bytes(), b"");
+            let path = percent_encode(folder.as_os_str().as_encoded_bytes(), ENCODED_IN_PATH);
             return Self::from_git(&format!("file://{path}"));
         }
         Ok(Self {
@@ -51,7 +69,9 @@ impl Origin {
         // Encode a `file:` URL, because package managers leave characters such as brackets in a
         // folder's name unencoded. Rewrite the short form `git@host:path` as an SSH URL.
         let location = match location.trim_start_matches("git+").starts_with("file:") {
-            true => percent_encode(location.as_bytes(), b"%?#=").into(),
+            true => utf8_percent_encode(location, ENCODED_IN_URL)
+                .to_string()
+                .into(),
             false => Regex::new(r"^([\w.-]+@[\w.-]+):")?.replace(location, "ssh://$1/"),
         };
         let groups = Regex::new(GIT_URL)?.captures(&location).ok_or(
@@ -75,19 +95,6 @@ impl Origin {
             commit: commit.to_owned(),
         })
     }
-}
-
-/// Percent-encodes a path so that [`GIT_URL`] accepts it. The bytes in `also_allowed` are left
-/// unchanged, so include `%` if the path is already partly encoded.
-fn percent_encode(text: &[u8], also_allowed: &[u8]) -> String {
-    let encode = |&byte: &u8| match byte.is_ascii_alphanumeric()
-        || b"_.:~+/-".contains(&byte)
-        || also_allowed.contains(&byte)
-    {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.iter().map(encode).collect()
 }
 
 /// Returns the git URL that was passed to `cargo install` for this binary. Cargo records it in

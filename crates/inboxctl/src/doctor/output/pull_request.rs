@@ -3,8 +3,16 @@
 
 use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::report::Report;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+/// The characters of a file's path that are percent-encoded in its URI.
+const ENCODED_IN_URI: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'.')
+    .remove(b'-')
+    .remove(b'_');
 
 /// Converts a report to SARIF.
 ///
@@ -33,9 +41,7 @@ pub(crate) fn sarif(report: &Report) -> Value {
 
 fn sarif_result(finding: &Finding) -> Value {
     let locations = finding.location.file.iter().map(|file| {
-        let uri = percent_encode(file, |character| {
-            !character.is_ascii_alphanumeric() && !"/.-_".contains(character)
-        });
+        let uri = utf8_percent_encode(file, ENCODED_IN_URI).to_string();
         json!({"physicalLocation": {
             "artifactLocation": {"uri": uri},
             "region": {"startLine": finding.location.line},
@@ -60,7 +66,12 @@ fn sarif_message(text: &str) -> Value {
 ///
 /// Source: GitHub Docs, "Workflow commands for GitHub Actions".
 pub(crate) fn print_workflow_commands(report: &Report) {
-    let one_line = |text: &str| percent_encode(text, |character| "%\r\n".contains(character));
+    // GitHub decodes only these escapes, so other characters must stay as they are.
+    let one_line = |text: &str| {
+        text.replace('%', "%25")
+            .replace('\r', "%0D")
+            .replace('\n', "%0A")
+    };
     for finding in &report.findings {
         let level = match finding.severity {
             Severity::Error => "error",
@@ -69,7 +80,7 @@ pub(crate) fn print_workflow_commands(report: &Report) {
         };
         print!("::{level} ");
         if let (Some(file), Some(line)) = (&finding.location.file, finding.location.line) {
-            let file = percent_encode(file, |character| "%\r\n:,".contains(character));
+            let file = one_line(file).replace(':', "%3A").replace(',', "%2C");
             print!("file={file},line={line},");
         }
         println!("title={}::{}", finding.code, one_line(&message(finding)));
@@ -89,21 +100,4 @@ fn message(finding: &Finding) -> String {
 fn remarks(report: &Report) -> impl Iterator<Item = String> {
     let remarks = report.remarks().into_iter();
     remarks.map(|(title, lines)| format!("{title}:\n{}", lines.join("\n")))
-}
-
-/// Percent-encodes each character for which `is_special` returns true, such as `,` as `%2C`.
-fn percent_encode(text: &str, is_special: impl Fn(char) -> bool) -> String {
-    let mut result = String::new();
-    for character in text.chars() {
-        match is_special(character) {
-            true => result.extend(
-                character
-                    .to_string()
-                    .bytes()
-                    .map(|byte| format!("%{byte:02X}")),
-            ),
-            false => result.push(character),
-        }
-    }
-    result
 }
