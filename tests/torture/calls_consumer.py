@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any
 
 import psycopg
-from lambda_inbox import Message, NotDone, create_inbox
+from lambda_inbox import InboxMessage, NotDone, create_inbox
 from psycopg_pool import AsyncConnectionPool
 
 URL = os.environ["DATABASE_URL"]
@@ -61,7 +61,7 @@ async def ask_async(request: str, is_json: bool) -> Any:
         writer.close()
 
 
-def call_once(name: str, message: Message, send: Any) -> Any:
+def call_once(name: str, message: InboxMessage, send: Any) -> Any:
     number = json.loads(message.text)["number"]
     since = int(time.time() * 1000)
     is_json = name != "charge"
@@ -76,7 +76,7 @@ def call_once(name: str, message: Message, send: Any) -> Any:
 
 
 @contextmanager
-def entry_of(message: Message, answers: list[Any]) -> Iterator[list[object]]:
+def entry_of(message: InboxMessage, answers: list[Any]) -> Iterator[list[object]]:
     """Yields the row to insert, and then reports a deadlock or fails if the message says so."""
     payment = json.loads(message.text)
     columns = [payment["number"], payment["account"], payment["amount"]]
@@ -90,12 +90,12 @@ def entry_of(message: Message, answers: list[Any]) -> Iterator[list[object]]:
         raise RuntimeError("the handler failed after its call")
 
 
-def pay(message: Message, tx: psycopg.Connection) -> None:
+def pay(message: InboxMessage, tx: psycopg.Connection) -> None:
     with entry_of(message, [call_once(name, message, ask) for name in CALLS]) as row:
         tx.execute(INSERT, row)
 
 
-async def pay_async(message: Message, tx: psycopg.AsyncConnection) -> None:
+async def pay_async(message: InboxMessage, tx: psycopg.AsyncConnection) -> None:
     charge = await call_once("charge", message, ask_async)
     documents = await asyncio.gather(*(call_once(name, message, ask_async) for name in CALLS[1:]))
     with entry_of(message, [charge, *documents]) as row:

@@ -20,8 +20,8 @@ from support import ROOT, TESTS, left_out_without, record
 from support.redis_server import Server
 
 sys.path.insert(0, str(ROOT / "packages/python"))
-from lambda_inbox import Stopped, create_inbox, exactly_once, once_on_redis
-from lambda_inbox._core.ground.deadline import Deadline
+from lambda_inbox import create_inbox, exactly_once, once_on_redis
+from lambda_inbox._core.ground.deadline import Deadline, Stopped
 
 # Neither `claim` nor `query` shows the connection here, so we cannot close it.
 HIDDEN = """

@@ -40,18 +40,16 @@ migrateHandler({ sql: 'SELECT 1; SELECT FROM lambda_inbox.inbox' })({}).then(asy
 });
 """
 
-# Prints the names that each way of loading finds. Paths into the package worked before it had `exports`.
+# Prints the names that each way of loading finds.
 LOADS = """
 import { createRequire } from 'node:module';
 const require = createRequire(import.meta.url);
 const names = {};
-for (const path of ['', '/connect', '/dynamodb', '/functions', '/migrate', '/testing', `${process.argv[2]}/key.js`]) {
+for (const path of ['', '/connect', '/dynamodb', '/functions', '/migrate', '/testing']) {
   const imported = await import(`lambda-inbox${path}`);
   names[path] = Object.keys(require(`lambda-inbox${path}`)).filter((name) => !imported[name]);
 }
-for (const path of ['key', 'index', 'cli/migrate', 'cli/migrate.sql', 'index.d.ts', 'package.json', 'migrate/index.d.ts', 'testing/index.d.ts']) {
-  require.resolve(`lambda-inbox${process.argv[2]}/${path}`);
-}
+require.resolve('lambda-inbox/package.json');
 console.log(JSON.stringify(names));
 """
 
@@ -80,11 +78,11 @@ class Bundles(unittest.TestCase):
         return ran.stdout
 
     def test_es_modules_import_each_name_that_commonjs_gets(self):
-        for folder, inside in ("packed", ""), ("from-git", "/packages/node"):
+        for folder in "packed", "from-git":
             with self.subTest(folder):
                 (self.folder / folder / "loads.mjs").write_text(LOADS)
-                lacking = json.loads(self.run_in(folder, "node", "loads.mjs", inside))
-                self.assertEqual(lacking, {path: [] for path in ("", "/connect", "/dynamodb", "/functions", "/migrate", "/testing", f"{inside}/key.js")})
+                lacking = json.loads(self.run_in(folder, "node", "loads.mjs"))
+                self.assertEqual(lacking, {path: [] for path in ("", "/connect", "/dynamodb", "/functions", "/migrate", "/testing")})
 
     def test_a_bundle_needs_no_banner_and_no_aws_sdk(self):
         (self.folder / "packed/function.js").write_text(FUNCTION)

@@ -54,8 +54,7 @@ const OUTSIDE_OF_LAMBDA_MS = 30_000;
 
 /**
  * The messages of an event from any source. `isStream` if the source cannot redeliver an individual record.
- * `isWhole` is its deprecated name, for applications that import lambda-inbox/messages.
- * @type {(event: any, reading: Reading) => { messages: Message[], isStream: boolean, isWhole: boolean }}
+ * @type {(event: any, reading: Reading) => { messages: Message[], isStream: boolean }}
  */
 function read(event, reading) {
   // Most functions read only SQS, and need not load the other sources.
@@ -63,7 +62,7 @@ function read(event, reading) {
   const items = isFromSqs ? undefined : require('../source/events').itemsOf(event, reading.partitionOrder);
   if (items) {
     require('../source/middleware').checkItems(items, reading);
-    return { messages: items.map((item, position) => readItem(item, position, reading)), isStream: true, isWhole: true };
+    return { messages: items.map((item, position) => readItem(item, position, reading)), isStream: true };
   }
   /** @type {SqsRecord[]} */
   const records = event?.Records;
@@ -79,7 +78,7 @@ function read(event, reading) {
     const areKnown = messages.every(({ record }) => record.attributes?.MessageGroupId != null);
     for (const message of messages) message.group = areKnown ? String(message.record.attributes.MessageGroupId) : '';
   }
-  return { messages, isStream: false, isWhole: false };
+  return { messages, isStream: false };
 }
 
 /** @type {(item: Item, position: number, reading: Reading) => Message} */
