@@ -46,13 +46,11 @@ function printOutcome(id, outcome, reason, isLogged) {
 /** @type {(file: string) => unknown} */
 function read(file) {
   const bytes = readFileSync(file);
-  // Windows PowerShell saves UTF-16. JSON begins with ASCII, so the first zero tells the order of the bytes.
-  const encoding = ['utf-16be', 'utf-16le'][bytes.subarray(0, 4).indexOf(0) % 2] ?? 'utf-8';
   let event;
   try {
-    event = JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+    event = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch {
-    throw new Error(`${file} is not JSON in UTF-8 or UTF-16; ${EXAMPLE}`);
+    throw new Error(`${file} is not JSON in UTF-8; ${EXAMPLE}`);
   }
   if (itemsOf(event)) return event;
   if (event?.Records?.length && event.Records.every?.((/** @type {{ body?: unknown }} */ record) => typeof record?.body === 'string')) return event;

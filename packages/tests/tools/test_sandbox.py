@@ -38,13 +38,15 @@ class EachLanguage:
         self.assertRaises(psycopg.OperationalError, psycopg.connect, self.url)
         self.assertFalse(Path(data).exists())
 
-    def test_an_event_is_the_same_however_it_was_saved(self):
+    def test_an_event_is_the_same_with_a_byte_order_mark(self):
         event = (self.folder / "event.json").read_text().replace("m-1", "m-é").replace("\n", "\r\n")
         outcomes = []
-        for mark, encoding in ("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16le"), ("\ufeff", "utf-16be"), ("", "utf-16le"):
-            (self.folder / "saved.json").write_bytes((mark + event).encode(encoding))
+        for mark in "", "\ufeff":
+            (self.folder / "saved.json").write_bytes((mark + event).encode())
             outcomes.append(self.type("invoke", "saved.json").stdout)
-        self.assertEqual(outcomes, ["m-é: processed\n"] + 4 * ["m-é: duplicate skipped\n"])
+        self.assertEqual(outcomes, ["m-é: processed\n", "m-é: duplicate skipped\n"])
+        (self.folder / "saved.json").write_bytes(event.encode("latin-1"))
+        self.assertIn("UTF-8", self.type("invoke", "saved.json", code=3).stderr)
 
     def test_mistakes_name_their_fix(self):
         for text in "{", "null", '{"account": 7}', '{"Records": []}', '{"Records": [{"messageId": "m-1", "body": {}}]}':
