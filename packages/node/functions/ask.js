@@ -3,6 +3,7 @@
 // Calls the SQL functions of a schedule. Each returns JSON.
 
 const { first, literal, schema } = require('../core/ground/sql');
+const { OUTDATED, isOutdatedSql } = require('../core/postgres/version');
 
 /** @import { Run } from './connection.js' */
 
@@ -18,13 +19,15 @@ const FIXES = {
 };
 
 /**
- * A list becomes an array of texts, and a text takes the type of its parameter.
+ * A list becomes an array of texts, and a text takes the type of its parameter. On outdated tables, it throws without calling.
  * @type {(run: Run, name: string, ...values: (string | string[] | number | null)[]) => Promise<any>}
  */
 async function ask(run, name, ...values) {
   const sql = values.map((it) => (Array.isArray(it) ? `ARRAY[${it.map(literal)}]` : typeof it === 'string' ? literal(it) : String(it)));
   try {
-    return JSON.parse(String(first(await run(`SELECT ${schema()}.${name}(${sql})`))));
+    const answer = first(await run(`SELECT CASE WHEN ${isOutdatedSql()} THEN 'outdated' ELSE ${schema()}.${name}(${sql}) END`));
+    if (answer === 'outdated') throw new Error(OUTDATED);
+    return JSON.parse(String(answer));
   } catch (/** @type {any} */ error) {
     throw Object.assign(new Error(`${error.message}${FIXES[error.code] ?? ''}`), { code: error.code });
   }

@@ -48,8 +48,8 @@ async function prune(run, settings, isDryRun, until) {
 /** @type {(run: Run, settings: PruneSettings) => Promise<{ warning: string, records: object } | null>} */
 function checkNames(run, { consumers }) {
   return ask(run, 'check_prune', consumers, process.env.AWS_LAMBDA_FUNCTION_NAME ?? null).catch((error) => {
-    // The tables are older than version 20, or another prune holds a lock.
-    if (error.code !== '42883' && error.code !== '55P03') throw error;
+    // Another prune holds a lock.
+    if (error.code !== '55P03') throw error;
     return null;
   });
 }

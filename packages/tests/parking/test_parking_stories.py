@@ -75,19 +75,3 @@ class Stories(WithJournal):
             self.addCleanup(database.drop)
             sql = "SELECT lambda_inbox.source_of('rabbitmq', %s) = lambda_inbox.readable(%s)"
             self.assertTrue(database.connection.execute(sql, [stored, f"rabbitmq:{queue}".encode()]).fetchone()[0], encoding)
-
-
-class OldTables(WithJournal):
-    def test_stored_records_still_run_but_not_for_a_named_source(self):
-        self.sql("DROP FUNCTION lambda_inbox.take_from, lambda_inbox.waiting_sources")
-        for package in PLAIN:
-            consumer = self.start(*package)
-            for event, booked in (WAKE_UP, ["a"]), (activemq("b"), ["b", "a"]):
-                self.setUp()
-                self.refuse("a")
-                for _ in range(3):
-                    consumer.invoke(activemq("a"))
-                self.refuse()
-                self.fails(consumer, WAKE_UP | {"source": "activemq:refunds"}, "run the migrations")
-                self.succeeds(consumer, event)
-                self.assertEqual(self.booked(), booked)

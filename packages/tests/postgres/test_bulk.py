@@ -208,16 +208,6 @@ class Rules(Bulk):
         self.assertEqual(outcomes(function, records[2]), ["poison"])
         self.assert_booked(function, *records[:2], records[3])
 
-    @for_each(only=is_driver)
-    def test_older_tables_serve_only_the_handler_for_one_message(self, function):
-        function = self.start(function, self.new_database())
-        function.sql("DROP FUNCTION lambda_inbox.claim_set, lambda_inbox.look_up_set, lambda_inbox.publish_for, lambda_inbox.members_of")
-        records = [message(), message("publishes with its cause", to=QUEUE)]
-        for batch in records, records[:1]:
-            self.assertIn("run the migrations", function.invoke({"Records": batch}, form="bulk")["error"])
-        self.assert_back(function, records, [])
-        self.assert_booked(function, *records)
-
 
 class Guide(unittest.TestCase):
     passes = test_examples.Examples.passes

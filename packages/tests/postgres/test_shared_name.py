@@ -58,14 +58,9 @@ class SharedName(unittest.TestCase):
             self.assertIn(WARNING, self.run_function("second", *package, pooler.url))
             self.assertEqual(self.sql(FORGET).rowcount, 1)
 
-    def test_it_warns_on_tables_without_the_other_checks(self):
-        self.sql("DROP FUNCTION lambda_inbox.check_consumer")
-        for package in PACKAGES:
-            self.assertIn(WARNING, self.run_function("second", *package))
-
     def test_messages_are_booked_if_the_name_cannot_be_checked(self):
         with psycopg.connect(self.database.url, autocommit=True) as other:
-            for fault in "BEGIN; LOCK lambda_inbox.inbox_reader", "ROLLBACK; DROP FUNCTION lambda_inbox.note_reader":
+            for fault in "BEGIN; LOCK lambda_inbox.inbox_reader", "ROLLBACK; DROP FUNCTION lambda_inbox.check_consumer":
                 other.execute(fault)
                 for language, client in *PACKAGES, ("python", "careless"):
                     self.assertEqual(self.run_function("second", language, client, event=fault + client), "")

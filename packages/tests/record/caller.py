@@ -1,4 +1,4 @@
-"""The twin of caller.js. PYTHONPATH selects the package."""
+"""The twin of caller.js."""
 
 import json
 import os

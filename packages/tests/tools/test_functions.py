@@ -378,10 +378,22 @@ class Functions:
             self.assertEqual([self.metrics()[f"prune.{it}"] for it in ("finished", "parked_records")], metrics)
             self.prune(PRUNE_CONSUMERS="Payments", environment={"AWS_LAMBDA_FUNCTION_NAME": "its-own-prune"})
 
-    def test_it_prunes_tables_that_cannot_check_its_names(self):
-        self.migrate()
-        self.execute(f'DROP FUNCTION "{self.schema}".check_prune')
-        self.assertIs(self.prune(SCHEMA=self.schema)["finished"], True)
+    def test_it_neither_prunes_nor_sends_until_outdated_tables_are_migrated(self):
+        database = Database(scripts=[(ROOT / "crates/lambda-inbox/tests/formats/27.sql").read_text(encoding="utf-8")])
+        self.addCleanup(database.drop)
+        database.connection.execute("UPDATE lambda_inbox.inbox SET processed_at = now() - interval '100 days'")
+        keys, url = "SELECT count(*) FROM lambda_inbox.inbox", {"DATABASE_URL": database.url}
+        before = database.one(keys)
+        errors = [self.prune(event, environment=url) for event in (None, {"dry_run": True}, {"relay": {}})]
+        code, printed = self.command("--consumer payments --retention 28d --source-retention 18d", **url)
+        for error in *errors, printed:
+            self.assertRegex(error, "older than schema version .* migrate")
+        self.assertNotEqual(code, 0)
+        self.assertEqual(database.one(keys), before)
+
+        self.invoke("migrate", None, environment=url)
+        self.assertGreater(self.prune(environment=url)["rows"], 0)
+        self.assertLess(database.one(keys), before)
 
     def test_keys_in_the_time_ordered_table_keep_the_prune_from_finishing(self):
         self.execute("CREATE TABLE lambda_inbox.inbox_by_time AS SELECT 'payments' AS consumer, now() AS sent_at, now() AS processed_at")

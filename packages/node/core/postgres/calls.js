@@ -95,7 +95,7 @@ class Calls {
   }
 
   /**
-   * Returns the call's stored attempt, or null if the query fails, as it does before schema version 27.
+   * Returns the call's stored attempt, or null if the query fails.
    * @type {(call: Call) => Promise<string | null>}
    */
   async findAttempt(call) {
@@ -174,8 +174,6 @@ function resultSql(result) {
 /** @type {(error: unknown) => string} */
 function explain(error) {
   if (error instanceof NotRecorded) return explain(error.cause);
-  if (hasState(error, /^(42883|42P01)$/))
-    return "once needs version 26 of the inbox's tables, so run the migrations (`npx --no-install lambda-inbox migrate`)";
   if (error instanceof Late) return `the database did not respond in time; ${NEEDS_SPARE}`;
   // Some clients quote the query, which contains the result.
   return reason(error, 0).replace(/decode\('\w+'/g, 'decode(...');

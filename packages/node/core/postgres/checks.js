@@ -21,14 +21,13 @@ const due = new Map();
 const NOW = 'CAST(extract(epoch FROM now()) AS text)';
 
 /**
- * A query for the time, for whether the role may call `check_consumer`, and for whether the session's isolation level is READ COMMITTED.
- * It has no row if the role may not call `note_reader` either.
+ * A query for the time, and for whether the session's isolation level is READ COMMITTED.
+ * It has no row if the role may not call `check_consumer`.
  */
 function accessSql() {
-  /** @param {string} sqlFunction */
-  const mayCall = (sqlFunction) => `has_function_privilege(to_regproc(${literal(`${schema()}.${sqlFunction}`)}), 'EXECUTE')`;
+  const mayCall = `has_function_privilege(to_regproc(${literal(`${schema()}.check_consumer`)}), 'EXECUTE')`;
   const isReadCommitted = "current_setting('transaction_isolation') = 'read committed'";
-  return `SELECT concat(${NOW}, ' ', ${mayCall('check_consumer')}, ' ', ${isReadCommitted}) WHERE ${mayCall('note_reader')}`;
+  return `SELECT concat(${NOW}, ' ', ${isReadCommitted}) WHERE ${mayCall}`;
 }
 
 /**
@@ -83,12 +82,9 @@ async function queryFindings({ consumer, form }, queue, access) {
   // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
   const tables = access ?? (await askAccess());
   if (!tables) return {};
-  const [began, areMigrated, isReadCommitted] = tables.split(' ');
+  const [began, isReadCommitted] = tables.split(' ');
   const reader = [consumer, String(process.env.AWS_LAMBDA_FUNCTION_NAME), queue].map(literal);
-  const check =
-    areMigrated === 't'
-      ? `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`
-      : `'{"warnings": {"shared_names": ' || CAST(to_json(${schema()}.note_reader(${reader})) AS text) || '}}'`;
+  const check = `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`;
   // At a stricter level, two functions that start at once would not see each other.
   const send = isReadCommitted === 't' ? form.query : form.write;
   const findings = first(await send(`SELECT ${check} WHERE ${NOW} <> ${literal(began)}`));

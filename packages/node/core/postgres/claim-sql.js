@@ -1,6 +1,6 @@
 'use strict';
 
-// The queries that claim a message.
+// The query that claims a message.
 
 const { isStorable } = require('../key/key');
 const { fromHex, literal, schema } = require('../ground/sql');
@@ -21,14 +21,6 @@ function claimMessageSql(consumer, message, { leftMs, waitMs, callerCommits }) {
   return `SELECT coalesce(${schema()}.claim_message(${key}, ${fromHex(fingerprint)}, ${delivery}, ${rest}), 'duplicate')`;
 }
 
-/**
- * For tables that cannot compare bodies yet. Answers with "true", or with "duplicate".
- * @type {(consumer: string, message: Message, how: { leftMs: number }) => string}
- */
-function claimSql(consumer, message, { leftMs }) {
-  return `SELECT CASE WHEN ${schema()}.claim(${claimValues(consumer, message, leftMs).join(', ')}) THEN 'true' ELSE 'duplicate' END`;
-}
-
 /** @type {(consumer: string, message: Message, leftMs: number) => string[]} */
 function claimValues(consumer, { key, record }, leftMs) {
   const { id, source, sentAt = '' } = /** @type {Key} */ (key);
@@ -37,4 +29,4 @@ function claimValues(consumer, { key, record }, leftMs) {
   return [[consumer, id, source].map(literal).join(', '), `${time}, ${delivery}, '${Math.round(leftMs)} ms'`];
 }
 
-module.exports = { claimMessageSql, claimSql };
+module.exports = { claimMessageSql };

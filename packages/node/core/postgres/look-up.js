@@ -101,24 +101,15 @@ async function ask(invocation, questions) {
  * SQL that answers "new", "duplicate" or "mismatch". A former key can lead to the row of today's key, so it compares bodies too.
  * @type {(invocation: PostgresInvocation, question: Question) => string}
  */
-function answerSql({ consumer, form }, { message, key }) {
+function answerSql({ consumer }, { message, key }) {
   const { source, id, deliveries } = key;
-  const values = [consumer, id, source].map(literal).join(', ');
-  if (!form.hasOldTables?.() && !deliveries) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
+  if (!deliveries) return `${schema()}.look_up(${[consumer, id, source].map(literal).join(', ')}, ${fromHex(message.fingerprint)})`;
   // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
-  const hasCommitted = deliveries
-    ? `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
-      `AND message_id = ${schema()}.stored_id(${literal(id)}) ` +
-      `AND coalesce(transport_message_id, message_id) IN (${deliveries.map(literal).join(', ')}))`
-    : `${schema()}.has_committed(${values})`;
+  const hasCommitted =
+    `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
+    `AND message_id = ${schema()}.stored_id(${literal(id)}) ` +
+    `AND coalesce(transport_message_id, message_id) IN (${deliveries.map(literal).join(', ')}))`;
   return `CASE WHEN ${hasCommitted} THEN 'duplicate' ELSE 'new' END`;
-}
-
-/** @type {(invocation: PostgresInvocation) => Promise<boolean>} */
-async function canCompareBodies(invocation) {
-  /** @param {string} name */
-  const mayRun = (name) => `has_function_privilege(to_regproc(${literal(`${schema()}.${name}`)}), 'EXECUTE')`;
-  return (await queryWithRetry(invocation, `SELECT CAST(${mayRun('look_up')} AND ${mayRun('claim_message')} AS text)`)) === 'true';
 }
 
 /**
@@ -154,4 +145,4 @@ function endProcess({ log }, error) {
   process.exit(1);
 }
 
-module.exports = { canCompareBodies, endProcess, findDuplicates, queryWithRetry, confirmCommits };
+module.exports = { endProcess, findDuplicates, queryWithRetry, confirmCommits };

@@ -7,7 +7,7 @@ const { clock } = require('../ground/clock');
 const { idempotencyKey } = require('../key/key');
 const { RESERVE_MS } = require('../record/messages');
 const { Duplicate, withFix } = require('../ground/errors');
-const { claimMessageSql, claimSql } = require('./claim-sql');
+const { claimMessageSql } = require('./claim-sql');
 const { WHICH_DATABASE, first } = require('../ground/sql');
 const { isPastClaim } = require('../record/state');
 
@@ -24,7 +24,7 @@ const CROWDED = 'another handler is running on the same connection, so this one 
 
 /** @type {(invocation: PostgresInvocation, guard: Guard, message: Message, handler: Handler, limit: number) => Promise<Attempt>} */
 async function runHandler(invocation, guard, message, handler, limit) {
-  const { consumer, settings, context, form } = invocation;
+  const { consumer, settings, context } = invocation;
   /** @type {Attempt} */
   const attempt = { stage: 'unclaimed' };
   const { record } = message;
@@ -51,7 +51,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
     const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits };
     let answer;
     try {
-      const sql = `${(form.hasOldTables?.() ? claimSql : claimMessageSql)(consumer, message, how)} || ' ' || ${WHICH_DATABASE}`;
+      const sql = `${claimMessageSql(consumer, message, how)} || ' ' || ${WHICH_DATABASE}`;
       [answer, attempt.database] = String(first(guard.notice(await run(sql)))).split(/ (.*)/s);
     } catch (error) {
       attempt.claimError = error;
@@ -63,7 +63,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
     }
     attempt.stage = answer === 'duplicate' ? 'known' : 'claimed';
     if (attempt.stage === 'known') throw new Duplicate('this message was processed before, so its transaction is rolled back');
-    if (!/^(true|\d+)$/.test(String(answer))) throw new TypeError("the function that you pass to claim must return the query's result");
+    if (!/^\d+$/.test(String(answer))) throw new TypeError("the function that you pass to claim must return the query's result");
   };
   /** @param {Run} run */
   const claim = (run) => {

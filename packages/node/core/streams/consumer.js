@@ -32,7 +32,7 @@ async function processStreamBatch(engine, event, messages) {
     const parking = new Parking(engine.invocation);
     const hasDueRecords = await parking.lookUp(messages);
     const response = await processRecords(engine, parking, messages);
-    const sources = hasDueRecords ? await require('./parking/sources').sourcesToRun(parking, event, messages) : [];
+    const sources = hasDueRecords ? await require('./parking/sources').sourcesToRun(engine.invocation, event, messages) : [];
     for (const source of sources) await processDueRecords(engine, parking, source);
     return response;
   } finally {
@@ -57,7 +57,7 @@ async function processRecords(engine, parking, messages) {
 /**
  * Processes the stored records, and the parked records that an operator has retried. They need no
  * crash detector, because the table counts how often each was taken without finishing.
- * @type {(engine: Engine, parking: ParkingTable, source: string | undefined) => Promise<void>}
+ * @type {(engine: Engine, parking: ParkingTable, source: string) => Promise<void>}
  */
 async function processDueRecords(engine, parking, source) {
   while (clock.now() < engine.invocation.ends - RESERVE_MS) {

@@ -8,6 +8,7 @@ from typing import Any
 from .._core.connection.open import Run, first_line
 from .._core.ground.errors import sqlstate
 from .._core.ground.sql import _literal, _schema
+from .._core.postgres.version import OUTDATED, is_outdated_sql
 
 FIXES = {
     # No such schema, table or function.
@@ -17,11 +18,15 @@ FIXES = {
 
 
 def ask(run: Run, name: str, *values: str | list[str] | int | None) -> Any:
-    """A list becomes an array of texts, and a text takes the type of its parameter."""
+    """A list becomes an array of texts, and a text takes the type of its parameter. On outdated tables, it raises without calling."""
     try:
-        return json.loads(first(run, f"SELECT {_schema()}.{name}({', '.join(map(_as_sql, values))})"))
+        call = f"{_schema()}.{name}({', '.join(map(_as_sql, values))})"
+        answer = first(run, f"SELECT CASE WHEN {is_outdated_sql()} THEN 'outdated' ELSE {call} END")
     except Exception as error:
         raise RuntimeError(first_line(error) + FIXES.get(sqlstate(error), "")) from error
+    if answer == "outdated":
+        raise RuntimeError(OUTDATED)
+    return json.loads(answer)
 
 
 def first(run: Run, sql: str) -> Any:

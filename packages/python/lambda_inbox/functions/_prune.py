@@ -48,8 +48,8 @@ def _check_names(run: Run, consumers: list[str]) -> dict[str, Any]:
     try:
         return ask(run, "check_prune", consumers, os.environ.get("AWS_LAMBDA_FUNCTION_NAME")) or {}
     except RuntimeError as error:
-        # The tables are older than version 20, or another prune holds a lock.
-        if sqlstate(error) not in ("42883", "55P03"):
+        # Another prune holds a lock.
+        if sqlstate(error) != "55P03":
             raise
         return {}
 

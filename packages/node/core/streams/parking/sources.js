@@ -7,16 +7,14 @@ const { literal, schema } = require('../../ground/sql');
 const { queryWithRetry } = require('../../postgres/look-up');
 
 /**
- * The sources whose stored and due records run now: those of the batch, or the one that a person wants. Undefined stands for all.
- * @param {InstanceType<typeof import('./table.js').Parking>} parking
+ * The sources whose stored and due records run now: those of the batch, or the one that a person wants.
+ * @param {import('../../batch/invocation.js').PostgresInvocation} invocation
  * @param {any} event
  * @param {import('../../record/messages.js').Message[]} messages
- * @returns {Promise<(string | undefined)[]>}
+ * @returns {Promise<string[]>}
  */
-async function sourcesToRun({ invocation, knowsSources }, event, messages) {
+async function sourcesToRun(invocation, event, messages) {
   const wanted = event.lambdaInbox === 'parked' ? String(event.source ?? '').trim() : '';
-  if (!knowsSources && wanted) throw new Error('the tables are too old to reprocess the records of a single source; run the migrations');
-  if (!knowsSources) return [undefined];
   if (messages.length) return [...new Set(messages.flatMap(({ item }) => (item ? `${item.source.split(':')[0]}:${item.queue}` : [])))];
 
   const sql = `SELECT CAST(to_json(ARRAY(SELECT ${schema()}.waiting_sources(${literal(invocation.consumer)}))) AS text)`;

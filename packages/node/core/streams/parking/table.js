@@ -49,8 +49,6 @@ const FIX =
 class Parking {
   /** Whether the records that run now are from the table. */
   runsDue = false;
-  /** Whether the tables can take the records of one source, as they can from version 22 on. */
-  knowsSources = false;
   /** The records that run now: those of the event, or the last that were taken. @type {Message[]} */
   #batch = [];
   /** Whether an earlier delivery had finished all records of the event. @type {boolean | undefined} */
@@ -75,12 +73,10 @@ class Parking {
     for (const message of messages) message.parking = { row: rowId(this.consumer, message) };
     const asked = messages.map(parkingOf).flatMap(({ row }) => (row ? [row, startRow(row)] : []));
     const sql =
-      `SELECT concat('.', to_regproc(${literal(`${schema()}.take_from`)}) IS NOT NULL, ` +
-      "string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) " +
+      "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) " +
       `FROM ${schema()}.failed_before(${literal(this.consumer)}, '{${asked}}')`;
     const answer = String(await queryWithRetry(this.invocation, sql, FIX));
     if (!answer.startsWith('.')) throw new TypeError("the function `query` must return the query's result");
-    this.knowsSources = answer.startsWith('.t');
     const rows = new Map(answer.split(',').map((row) => [row.split(' ')[0], row.split(' ')]));
     for (const message of messages) {
       const parking = parkingOf(message);
@@ -106,7 +102,7 @@ class Parking {
     for (const message of grouped) parkingOf(message).isBehind = waiting.has(callFor(message));
   }
 
-  /** The next stored or due records of a source, or of all. @param {string | undefined} source */
+  /** The next stored or due records of a source. @param {string} source */
   async takeDue(source) {
     const { ends, settings } = this.invocation;
     const hasNotedAny = this.#batch.some(({ parking }) => parking?.row && parking.isNoted);
@@ -116,7 +112,7 @@ class Parking {
     // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
     const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS ? TIMEOUT_MAX_SECONDS : left;
     const values = `${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience}`;
-    const due = source ? `${schema()}.take_from(${bytes(source)}, ${values})` : `${schema()}.take_records(${values})`;
+    const due = `${schema()}.take_from(${bytes(source)}, ${values})`;
     const rows = "string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality)";
     const answer = await this.#change(
       `SELECT ${rows} FROM ${due} WITH ORDINALITY`,

@@ -37,7 +37,6 @@ REJECTIONS = ("0A", "22", "25001", "3F", "42")
 NOT_DONE = object()
 NOTHING_TO_RECORD = object()
 
-NOT_MIGRATED = "once needs version 26 of the inbox's tables, so run the migrations (`python -m lambda_inbox migrate`)"
 NO_RESPONSE = "the database did not respond in time; once needs a free connection besides the message's, in the pool and in any pooler"
 SAME_CONNECTION = "once needs a connection besides the message's: make the pool or the adapter's `transaction` use a separate one each time"
 DIFFERENT_RESULT = (
@@ -154,7 +153,7 @@ class Calls:
         return answer["result"]
 
     async def find_attempt(self, attempt: CallAttempt) -> str | None:
-        """Returns the call's stored attempt, or None if the query fails, as it does before schema version 27."""
+        """Returns the call's stored attempt, or None if the query fails."""
         try:
             answer = await self._send_with_lock(self._new_query("find_attempt", attempt, []), self._invocation.ends - RESERVE)
         except Exception:  # noqa: BLE001 - each driver has its own errors
@@ -238,7 +237,5 @@ def _is_running(work: Any) -> bool:
 
 
 def _reason_of(error: Exception) -> str:
-    if sqlstate(error) in ("42883", "42P01"):
-        return NOT_MIGRATED
     is_timeout = isinstance(error, TimeoutError) or type(error).__name__ in ("PoolTimeout", "PoolError")
     return NO_RESPONSE if is_timeout else first_line(error)

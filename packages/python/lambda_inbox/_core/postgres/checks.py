@@ -63,10 +63,10 @@ def _queue_of(messages: list[Message]) -> str:
 
 
 def privileges_sql() -> str:
-    """Answers with now(), whether we may call check_consumer, and whether the session's isolation level is READ COMMITTED. It returns
-    no row if we may not even call note_reader."""
+    """Answers with now(), and whether the session's isolation level is READ COMMITTED. It has no row if we may not call check_consumer."""
+    may_call = f"has_function_privilege(to_regproc({_literal(f'{_schema()}.check_consumer')}), 'EXECUTE')"
     is_read_committed = "current_setting('transaction_isolation') = 'read committed'"
-    return f"SELECT concat({NOW}, ' ', {_may_call('check_consumer')}, ' ', {is_read_committed}) WHERE {_may_call('note_reader')}"
+    return f"SELECT concat({NOW}, ' ', {is_read_committed}) WHERE {may_call}"
 
 
 async def _ask(invocation: Invocation, queue: str) -> str | None:
@@ -79,20 +79,13 @@ async def _ask(invocation: Invocation, queue: str) -> str | None:
             tables = await _first(await _execute(invocation.query, privileges_sql()))
     if not tables:
         return None
-    began, are_migrated, is_read_committed = tables.split(" ")
+    began, is_read_committed = tables.split(" ")
     reader = ", ".join(map(_literal, [invocation.consumer, _function_name(), queue]))
-    if are_migrated == "t":
-        check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
-    else:
-        check = f"""'{{"warnings": {{"shared_names": ' || CAST(to_json({_schema()}.note_reader({reader})) AS text) || '}}}}'"""
+    check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
     # At a stricter level, two functions that start at once would not see each other. `write` costs more round trips.
     query = invocation.query if is_read_committed == "t" else invocation.write
     answer: str | None = await _first(await _execute(query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}"))
     return answer
-
-
-def _may_call(function: str) -> str:
-    return f"has_function_privilege(to_regproc({_literal(f'{_schema()}.{function}')}), 'EXECUTE')"
 
 
 def _is_due(occasion: str) -> bool:

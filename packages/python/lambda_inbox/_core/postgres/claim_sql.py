@@ -16,11 +16,6 @@ MILLISECONDS = re.compile(r"[0-9]{1,14}")
 _repeated_literal = lru_cache(32)(_literal)
 
 
-def claim_sql(consumer: str, key: Key, delivery: str, seconds_left: float) -> str:
-    """For tables that cannot compare bodies yet."""
-    return f"SELECT CAST({_schema()}.claim({_key_values(consumer, key)}, {_delivery_values(key, delivery, seconds_left)}) AS text)"
-
-
 def claim_message_sql(consumer: str, message: Message, seconds_left: float, wait_ms: int, caller_commits: bool) -> str:
     """A call that answers with the transaction's id, or with NULL for a duplicate."""
     if message.claim_sql:
@@ -44,28 +39,23 @@ def cancel_sql(transaction_id: str) -> str:
     return f"SELECT CAST(count(pg_cancel_backend(pid)) AS text) FROM {sessions}"
 
 
-def can_compare_sql() -> str:
-    names = (_literal(f"{_schema()}.{name}") for name in ("look_up", "claim_message"))
-    may_run = " AND ".join(f"has_function_privilege(to_regproc({name}), 'EXECUTE')" for name in names)
-    return f"SELECT CAST({may_run} AS text)"
-
-
-def answer_sql(consumer: str, key: Key | FormerKey, fingerprint: str | None, compares_bodies: bool) -> str:
+def answer_sql(consumer: str, key: Key | FormerKey, fingerprint: str | None) -> str:
     """SQL that answers "new", "duplicate" or "mismatch". A former key can lead to the row of today's key, so it compares bodies too."""
-    if compares_bodies and (isinstance(key, Key) or key.deliveries is None):
+    if isinstance(key, Key) or key.deliveries is None:
         return f"{_schema()}.look_up({_key_values(consumer, key)}, {from_hex(fingerprint)})"
-    return f"CASE WHEN {_has_committed(consumer, key)} THEN 'duplicate' ELSE 'new' END"
+    # The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
+    has_committed = (
+        f"EXISTS (SELECT FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
+        f"AND source = {_literal(key.source)} AND message_id = {_schema()}.stored_id({_literal(key.id)}) "
+        f"AND coalesce(transport_message_id, message_id) IN ({', '.join(map(_literal, key.deliveries))}))"
+    )
+    return f"CASE WHEN {has_committed} THEN 'duplicate' ELSE 'new' END"
 
 
 def answers_sql(answers: list[str]) -> str:
     """Answers with the first letter of each."""
     rows = ", ".join(f"({position}, {answer})" for position, answer in enumerate(answers))
     return f"SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES {rows}) AS message (position, answer)"
-
-
-def committed_sql(consumer: str, keys: list[Key | FormerKey]) -> str:
-    """Answers with a digit for each key: 1 if it has committed. Only programs of users still import it."""
-    return answers_sql([f"CAST(CAST({_has_committed(consumer, key)} AS int) AS text)" for key in keys])
 
 
 def _key_values(consumer: str, key: Key | FormerKey) -> str:
@@ -75,15 +65,3 @@ def _key_values(consumer: str, key: Key | FormerKey) -> str:
 def _delivery_values(key: Key, delivery: str, seconds_left: float) -> str:
     sent_at = f"to_timestamp('{key.sent_at}e-3')" if MILLISECONDS.fullmatch(key.sent_at) else "NULL"
     return f"{sent_at}, {_literal(delivery) if is_storable(delivery) else 'NULL'}, '{round(1000 * seconds_left)} ms'"
-
-
-def _has_committed(consumer: str, key: Key | FormerKey) -> str:
-    """SQL for whether a key has committed, and if it has `deliveries`, by one of them."""
-    if isinstance(key, Key) or key.deliveries is None:
-        return f"{_schema()}.has_committed({_key_values(consumer, key)})"
-    # The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
-    return (
-        f"EXISTS (SELECT FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
-        f"AND source = {_literal(key.source)} AND message_id = {_schema()}.stored_id({_literal(key.id)}) "
-        f"AND coalesce(transport_message_id, message_id) IN ({', '.join(map(_literal, key.deliveries))}))"
-    )

@@ -12,7 +12,7 @@ from ..ground.errors import FIX, Outage, Unusable, is_unstorable, name_the_fix
 from ..key.key import Key, is_plain
 from ..record.messages import Message
 from ..record.released_keys import FormerKey, former_keys
-from .claim_sql import answer_sql, answers_sql, can_compare_sql
+from .claim_sql import answer_sql, answers_sql
 
 
 async def confirm_commits(invocation: Invocation, messages: list[Message]) -> None:
@@ -69,7 +69,7 @@ async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | Form
     """Asks for all keys in one query. Notes each key that is found, and each mismatch."""
     if not questions:
         return
-    sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint, not invocation.form.has_old_tables) for it, key in questions])
+    sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint) for it, key in questions])
     answers = str(await query_with_retry(invocation, sql, query=query))
     if len(answers) != len(questions) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
@@ -81,10 +81,6 @@ async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | Form
             note_mismatch(invocation, message)
         else:
             message.state.note_key_found()
-
-
-async def can_compare_bodies(invocation: Invocation) -> bool:
-    return bool(await query_with_retry(invocation, can_compare_sql()) == "true")
 
 
 def count_outage(invocation: Invocation) -> None:

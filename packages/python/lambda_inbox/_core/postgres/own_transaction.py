@@ -20,7 +20,7 @@ from ..key.key import idempotency_key
 from ..outcome.actions import STAYS_OPEN
 from ..record.messages import Message
 from ..record.state import Attempt
-from .claim_sql import claim_message_sql, claim_sql
+from .claim_sql import claim_message_sql
 from .stopped_handlers import Connections
 
 Handler = Callable[[dict[str, Any], "Claim"], Any]
@@ -86,9 +86,6 @@ class Claim:
 
     def _sql(self) -> str:
         invocation, message, left = self._invocation, self._message, self._until - clock.now()
-        assert message.key, "no handler runs for a message without a key"
-        if invocation.form.has_old_tables:
-            return claim_sql(invocation.consumer, message.key, str(message.record["messageId"]), left)
         # The test helper can have the server refuse the COMMIT.
         wait_ms, caller_commits = invocation.settings.claim_wait_ms, not invocation.fails_before_commit
         return f"SELECT CAST({claim_message_sql(invocation.consumer, message, left, wait_ms, caller_commits)} IS NOT NULL AS text)"

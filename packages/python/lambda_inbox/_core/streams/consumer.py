@@ -29,7 +29,7 @@ async def process_stream_batch(engine: PostgresEngine, event: object, messages: 
     # The records can now be acknowledged, so an outage must no longer exit the process.
     engine.invocation.response_messages = messages
     if has_due_records:
-        for source in await sources_to_run(engine.invocation, event, messages, parking.knows_sources):
+        for source in await sources_to_run(engine.invocation, event, messages):
             await _process_due_records(engine, parking, source)
     return {"batchItemFailures": []}
 
@@ -46,7 +46,7 @@ async def _process_records(engine: PostgresEngine, parking: Parking, messages: l
     _fail_if_incomplete(engine.invocation.consumer, messages)
 
 
-async def _process_due_records(engine: PostgresEngine, parking: Parking, source: str | None) -> None:
+async def _process_due_records(engine: PostgresEngine, parking: Parking, source: str) -> None:
     """Processes the stored records, and the parked records that an operator has retried. They need no
     crash detector, because the table counts how often each was taken without finishing."""
     while engine.invocation.left > 0 and (due := await parking.take_due(source)):

@@ -13,13 +13,9 @@ from ...postgres.look_up import query_with_retry
 from ...record.messages import Message
 
 
-async def sources_to_run(invocation: Invocation, event: Any, messages: list[Message], knows_sources: bool) -> Iterable[str | None]:
-    """The sources whose stored and due records run now: those of the batch, or the one that a person wants. None stands for all."""
+async def sources_to_run(invocation: Invocation, event: Any, messages: list[Message]) -> Iterable[str]:
+    """The sources whose stored and due records run now: those of the batch, or the one that a person wants."""
     wanted = str(event["source"]).strip() if event.get("lambdaInbox") == "parked" and event.get("source") is not None else ""
-    if not knows_sources and wanted:
-        raise RuntimeError("the tables are too old to reprocess the records of a single source; run the migrations")
-    if not knows_sources:
-        return [None]
     if messages:
         return dict.fromkeys(f"{it.item.source.partition(':')[0]}:{it.item.queue}" for it in messages if it.item)
 

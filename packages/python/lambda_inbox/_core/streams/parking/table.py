@@ -56,8 +56,6 @@ class Parking:
         self._invocation = invocation
         # Whether the records that run now are from the table.
         self.runs_due = False
-        # Whether the tables can take the records of one source, as they can from version 22 on.
-        self.knows_sources = False
         if not re.fullmatch(r"[0-9]{1,18}", seconds := _variable("PARK_AFTER_S") or "300"):
             raise ValueError("LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds")
         self._patience = f"{seconds}, {_switch('OVERTAKE') is not False}"
@@ -74,14 +72,12 @@ class Parking:
             message.parking = ParkingState(row_id(self._consumer, message))
         asked = ",".join(f"{it.row},{start_row(it.row)}" for it in messages if it.row)
         sql = (
-            f"SELECT concat('.', to_regproc({_literal(f'{_schema()}.take_from')}) IS NOT NULL, "
-            "string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
+            "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
             f"FROM {_schema()}.failed_before({_literal(self._consumer)}, '{{{asked}}}')"
         )
         answer = str(await query_with_retry(self._invocation, sql, FIX))
         if not answer.startswith("."):
             raise TypeError("`query` must return the query's result")
-        self.knows_sources = answer.startswith(".t")
         rows = {id: (failures, is_parked) for id, failures, is_parked in (row.split(" ") for row in answer.split(",")[1:])}
         for message in messages:
             if not message.row:
@@ -110,8 +106,8 @@ class Parking:
             for message in messages:
                 parking_of(message).is_behind = answer == "t"
 
-    async def take_due(self, source: str | None) -> list[Message]:
-        """The next stored or due records of a source, or of all."""
+    async def take_due(self, source: str) -> list[Message]:
+        """The next stored or due records of a source."""
         if self._is_repeat is None:
             is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
             self._is_repeat = bool(self._batch) and not is_new
@@ -119,7 +115,7 @@ class Parking:
         # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
         seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS else math.ceil(seconds_left)
         values = f"{_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}"
-        due = f"take_from({utf8(source)}, {values})" if source else f"take_records({values})"
+        due = f"take_from({utf8(source)}, {values})"
         sql = f"SELECT string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality) FROM {_schema()}.{due} WITH ORDINALITY"
         answer = await self._change(sql, "could not read the parked records that are due for a retry")
         self._batch = []
