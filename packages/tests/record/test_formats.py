@@ -62,6 +62,9 @@ class Formats(unittest.TestCase):
     def test_each_record_that_version_27_has_kept_runs_once(self) -> None:
         self.each_record_runs_once("27.sql", STORED)
 
+    def test_each_record_that_version_28_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("28.sql", STORED)
+
     def each_record_runs_once(self, dump: str, stored_events: list[dict]) -> None:
         stored = 2 * len(stored_events)
         for language, client in PACKAGES:
@@ -94,6 +97,9 @@ class Formats(unittest.TestCase):
     def test_the_results_of_version_27_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
         self.results_are_replayed_and_unknown_calls_are_not_repeated("27.sql")
 
+    def test_the_results_of_version_28_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
+        self.results_are_replayed_and_unknown_calls_are_not_repeated("28.sql")
+
     def results_are_replayed_and_unknown_calls_are_not_repeated(self, dump: str) -> None:
         orders = [json.loads(message["body"]) for message in CALLS]
         results = [(order["id"], order["result"]) for order in orders if order["result"] is not None]
@@ -115,11 +121,17 @@ class Formats(unittest.TestCase):
                 self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.unknown_calls() WHERE started_at < '2025-01-01'"), 3)
 
     def test_the_long_results_of_version_27_are_replayed(self) -> None:
+        self.long_results_are_replayed("27.sql")
+
+    def test_the_long_results_of_version_28_are_replayed(self) -> None:
+        self.long_results_are_replayed("28.sql")
+
+    def long_results_are_replayed(self, dump: str) -> None:
         orders = [json.loads(message["body"]) for message in RESULTS]
         results = [(order["id"], ([order["result"]] if order["json"] else order["result"]) * order["times"]) for order in orders]
         for language, client in PACKAGES:
             with self.subTest(language), tempfile.NamedTemporaryFile("w") as event:
-                database = Database(FORMATS / "27.sql")
+                database = Database(FORMATS / dump)
                 self.addCleanup(database.drop)
                 # Without their keys, the messages reach the handler.
                 database.connection.execute("CREATE TABLE charge (id text, result jsonb); TRUNCATE lambda_inbox.inbox")
