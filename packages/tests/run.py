@@ -1,8 +1,7 @@
-"""Runs the tests of the packages, and those of their releases. scripts/dev/test-packages first installs what they need."""
+"""Runs the tests of the packages. scripts/dev/test-packages first installs what they need."""
 
 import argparse
 import compileall
-import importlib.util
 import os
 import random
 import re
@@ -27,16 +26,7 @@ def all_files() -> list[str]:
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
-    path = ROOT / file
-    if path.is_relative_to(TESTS):
-        return loader.loadTestsFromName(".".join(path.relative_to(TESTS).with_suffix("").parts))
-    # A release's folder, such as 0.1, cannot be part of a module's name.
-    sys.path.insert(0, str(path.parent))
-    spec = importlib.util.spec_from_file_location(file.removesuffix(".py"), path)
-    assert spec and spec.loader
-    module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return loader.loadTestsFromModule(module)
+    return loader.loadTestsFromName(".".join((ROOT / file).relative_to(TESTS).with_suffix("").parts))
 
 
 def run_here(files: list[str], names: list[str], is_verbose: bool) -> bool:

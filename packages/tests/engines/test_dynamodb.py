@@ -218,6 +218,13 @@ class DynamoDB(unittest.TestCase):
                     self.assertTrue(function.item(f"lambda-inbox|payments|{source.replace('%', '%25').replace('|', '%7C')}|{id}"), name)
 
     @for_each
+    def test_an_item_of_an_earlier_release_tells_a_copy_from_another_body(self, function):
+        item = json.loads((ROOT / "tests/conformance/stored/dynamodb_key.json").read_bytes())
+        ask(function.url, "PutItem", TableName=function.table, Item=item)
+        for amount, outcome in (30, "duplicate"), (31, "mismatch"):
+            self.assertEqual(function.outcomes(message(amount=amount) | {"messageId": "old"}), [outcome])
+
+    @for_each
     def test_an_expired_item_without_a_fingerprint_is_a_duplicate(self, function):
         one = message()
         item = {"id": {"S": f"lambda-inbox|payments|sqs|{one['messageId']}"}, "expires_at": {"N": "1"}}
