@@ -8,7 +8,7 @@ const { Redis } = require('ioredis');
 const { onceOnRedis } = require('lambda-inbox');
 
 /** The journal's word for an outcome. */
-const WORDS = { processed: 'done', duplicates: 'done', duplicate: 'done', busy: 'busy', unknown: 'unconfirmed' };
+const WORDS = { processed: 'done', duplicate: 'done', busy: 'busy', unknown: 'unconfirmed' };
 
 const journal = openSync(process.env.JOURNAL, 'a');
 const note = (what, number, run) => writeSync(journal, `${what} ${number} ${process.pid} ${run}\n`);

@@ -12,7 +12,7 @@ import redis
 from lambda_inbox import JsonPointer, once_on_redis
 
 # The journal's word for an outcome.
-WORDS = {"processed": "done", "duplicates": "done", "duplicate": "done", "busy": "busy", "unknown": "unconfirmed"}
+WORDS = {"processed": "done", "duplicate": "done", "busy": "busy", "unknown": "unconfirmed"}
 
 journal, runs = os.open(os.environ["JOURNAL"], os.O_WRONLY | os.O_APPEND), itertools.count()
 sys.excepthook = lambda _, error, __: isinstance(error, OSError) or print(f"panicked: {error!r}", file=sys.stderr)
@@ -55,5 +55,5 @@ def consume(record, _):
 
 def handler(event, context):
     numbers = {record["messageId"]: json.loads(record["body"])["number"] for record in event["Records"]}
-    context.print_outcome = lambda id, outcome: outcome in WORDS and note(WORDS[outcome], numbers[id], 0)
+    context.print_outcome = lambda id, outcome, reason: outcome in WORDS and note(WORDS[outcome], numbers[id], 0)
     return consume(event, context)

@@ -11,12 +11,6 @@ const { lambdaContext } = require('../testing/events');
 const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}';
 
 /**
- * These outcomes read better in other words.
- * @type {Record<string, string>}
- */
-const WORDS = { duplicate: 'duplicate skipped', duplicates: 'duplicate skipped' };
-
-/**
  * Returns the exit code.
  * @type {(file: string, name: string) => Promise<number>}
  */
@@ -35,12 +29,9 @@ async function invoke(file, name) {
   return failed ? 1 : 0;
 }
 
-/**
- * exactlyOnce writes the reason to its log, so we do not repeat it.
- * @type {(id: string, outcome: string, reason?: string, isLogged?: boolean) => void}
- */
-function printOutcome(id, outcome, reason, isLogged) {
-  console.log(`${id}: ${WORDS[outcome] ?? outcome}${reason && !isLogged && outcome !== 'duplicate' ? `: ${reason}` : ''}`);
+/** @type {(id: string, outcome: string, reason?: string) => void} */
+function printOutcome(id, outcome, reason) {
+  console.log(outcome === 'duplicate' ? `${id}: duplicate skipped` : `${id}: ${outcome}${reason ? `: ${reason}` : ''}`);
 }
 
 /** @type {(file: string) => unknown} */

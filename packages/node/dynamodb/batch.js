@@ -82,8 +82,8 @@ class Batch {
    * @param {Message[]} messages
    */
   async process(event, messages) {
-    const { consumer, settings, log, ends } = this.invocation;
-    warnAboutNilIds(consumer, messages, log);
+    const { settings, log, ends } = this.invocation;
+    warnAboutNilIds(messages, log);
     await this.findDuplicates(messages);
     if (event.lambdaInbox === 'look-up') return require('../core/verify/response').verifyResponse(this.invocation, messages);
     postpone(messages, log);

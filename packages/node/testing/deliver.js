@@ -8,12 +8,6 @@ const { findingLateWrites } = require('./second-commit');
 
 /** @import * as Testing from './index.js' */
 
-/**
- * The inbox on Redis names this outcome after its metric.
- * @type {Record<string, Testing.Outcome>}
- */
-const OUTCOMES = { duplicates: 'duplicate' };
-
 const FAULTS = new Set(['failed', 'poison', 'mismatch', 'parked']);
 
 const PLANNED_FAILURE = 'the test has rolled the transaction back';
@@ -68,11 +62,11 @@ function copyOf(event, earlierDeliveries) {
 async function invoke(handler, event, context, { failsBeforeCommit = false, aroundHandler } = {}) {
   /** @type {Omit<Testing.Result, 'isRetried'>[]} */
   const results = [];
-  /** @type {(id: string, outcome: Testing.Outcome, reason?: string, isLogged?: boolean) => void} */
-  const printOutcome = (id, outcome, reason, isLogged) => {
+  /** @type {(id: string, outcome: Testing.Outcome, reason?: string) => void} */
+  const printOutcome = (id, outcome, reason) => {
     // An assertion on the outcome would not show why it has failed.
-    if (FAULTS.has(outcome) && reason && !isLogged && !failsBeforeCommit) console.warn(`lambda-inbox: ${id}: ${outcome}: ${reason}`);
-    results.push({ id, outcome: OUTCOMES[outcome] ?? outcome, reason: reason || undefined });
+    if (FAULTS.has(outcome) && reason && !failsBeforeCommit) console.warn(`lambda-inbox: ${id}: ${outcome}: ${reason}`);
+    results.push({ id, outcome, reason: reason || undefined });
   };
   /** @type {any} */
   let response;

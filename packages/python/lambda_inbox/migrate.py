@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from typing import NamedTuple
 
 from ._core.connection.open import Run, connect, first_line
 from ._core.ground.errors import sqlstate
-from ._core.ground.log import log
 from ._core.ground.migration_script import migration_script, migration_statement, schema_name
 
 __all__ = ["Versions", "migrate", "migration_script", "migration_statement"]
@@ -38,7 +38,7 @@ def migrate(url: str | None = None) -> Versions:
     with connect(url) as run:
         versions, warning = _run_migrations(run)
     if warning:
-        log.warning("%s", warning)
+        logging.getLogger("lambda_inbox").warning("%s", warning)
     return versions
 
 

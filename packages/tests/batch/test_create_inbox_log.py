@@ -77,7 +77,7 @@ class Log(SideBySide):
         self.assertEqual([line["outcome"] for line in lines], ["poison", "not_started"])
         self.assertEqual(lines[0]["reason"], "there is no such currency")
         self.assert_back(function, batch, batch, form="released")
-        self.assertRegex(function.logged(), "can never be processed: there is no such currency")
+        self.assertEqual([function.report(it)["outcome"] for it in batch], ["poison", "not_started"])
 
     @for_each
     def test_only_a_hundred_messages_that_did_not_start_get_a_line(self, function):

@@ -29,7 +29,7 @@ class OnRedis(WithRedis):
         self.assertEqual(mailer.deliver([bad, *good]), ids(bad), mailer.logged())
         self.assertEqual(mailer.outcomes(), ["failed"] + 8 * ["processed"])
         self.assertEqual(mailer.deliver([*mended(bad), *good]), [])
-        self.assertEqual(mailer.outcomes(), ["processed"] + 8 * ["duplicates"])
+        self.assertEqual(mailer.outcomes(), ["processed"] + 8 * ["duplicate"])
         self.assertCountEqual(mailer.sent(), ids(bad, *good, bad))
 
     def test_each_client_skips_what_is_done_and_runs_again_what_has_failed(self):
@@ -58,7 +58,7 @@ class OnRedis(WithRedis):
             mailer, batch = self.start(package), [record("is poison", "a"), record("", "a")]
             self.assertEqual(mailer.deliver(batch), ids(*batch))
             self.assertEqual(mailer.outcomes(), ["poison", "not_started"])
-            self.assertRegex(mailer.logged(), "(?s)never be processed: there is no such mailbox.*an earlier message of its group")
+            self.assertRegex(mailer.logged(), "(?s)poison there is no such mailbox.*an earlier message of its group")
             self.assertEqual(states(self.redis, batch), [None, None])
 
         self.each([NODE, PYTHON], check)
@@ -81,7 +81,7 @@ class OnRedis(WithRedis):
             for group in None, "a":
                 batch = [record(body, group, {"ref": f"{package} {group} {body}"}) for body in ("", "", "fails", "fails")]
                 self.assertEqual(mailer.deliver(batch), ids(*batch[2:]))
-                self.assertEqual(mailer.outcomes(), ["processed", "duplicates", "failed", "busy"])
+                self.assertEqual(mailer.outcomes(), ["processed", "duplicate", "failed", "busy"])
             self.assertEqual(len(mailer.sent()), 4)
 
         self.each([NODE, PYTHON], check)
@@ -116,7 +116,7 @@ class OnRedis(WithRedis):
                 mailer.go_on()
                 self.assertEqual(answer.result(), ids(batch[3]))
             self.assertEqual(mailer.sent(), ids(batch[0], batch[2]))
-            self.assertEqual(mailer.outcomes(), ["processed", "duplicates", "processed", "busy"])
+            self.assertEqual(mailer.outcomes(), ["processed", "duplicate", "processed", "busy"])
 
         self.each([(NODE, {"concurrency": 1}, None), (NODE, {}, "a"), (PYTHON, {}, None), (PYTHON, {}, "a")], check)
 
@@ -242,8 +242,8 @@ class OnRedis(WithRedis):
             mailer.process.stdin.write(json.dumps({"event": {"Records": [record()]}, "seconds": 2}) + "\n")
             output = mailer.process.communicate(timeout=30)[0]
             self.assertEqual((mailer.process.returncode, mailer.sent()), (1, []))
-            self.assertEqual(json.loads(output.splitlines()[-1])["lambda_inbox.inbox.outages"], 1)
-            self.assertIn("cannot use Redis", mailer.logged())
+            self.assertEqual([json.loads(it)["lambda_inbox.inbox.outages"] for it in output.splitlines() if '"_aws"' in it], [1])
+            self.assertIn("cannot use Redis", output)
             self.assertNotIn("s3cret", mailer.logged() + output)
             mailer.process.stdin = None
 
@@ -263,7 +263,7 @@ class OnRedis(WithRedis):
                 mailer.go_on()
                 self.assertEqual(answer.result(), [], mailer.logged())
             self.assertEqual(mailer.deliver([first, second]), ids(second))
-            self.assertRegex(mailer.logged(), "cannot use Redis: .*command not allowed when used memory")
+            self.assertRegex(mailer.logged(), "cannot use Redis.*command not allowed when used memory")
 
     def test_a_foreign_value_fails_its_record_and_stays_and_no_body_is_logged(self):
         def check(package):

@@ -58,7 +58,7 @@ const FORMS = {
         client.release();
       }
     };
-    return exactlyOnce('released', (sql) => shop.pool.query(sql), handler, options);
+    return exactlyOnce('released', (sql) => shop.pool.query(sql), handler, { logger: console, ...options });
   },
 };
 

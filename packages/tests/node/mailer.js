@@ -73,9 +73,9 @@ async function main() {
       continue;
     }
     if (!event) await (client.destroy ? client.destroy() : client.disconnect());
-    const printOutcome = (id, outcome) => console.error(`outcome: ${outcome}`);
+    const printOutcome = (id, outcome, reason = '') => console.error(`outcome: ${outcome} ${reason}`);
     const response = await clock
-      .invoke(delivery, (context) => consume(event, { ...context, printOutcome }))
+      .invoke(delivery, (context) => consume(event, process.env.LOGS_OUTCOMES ? context : { ...context, printOutcome }))
       .catch((error) => ({ error: error.message }));
     process.stdout.write(`${JSON.stringify(response)}\n`);
   }

@@ -82,7 +82,7 @@ class EveryClient:
     def test_a_handler_without_a_claim_is_named_in_the_log(self):
         wrong = record("forgotten")
         self.assertEqual(self.deliver(wrong), [wrong["messageId"]])
-        self.assertIn(f"{wrong['messageId']} comes back AND ITS EFFECT HAPPENS AGAIN", self.consumer.logged())
+        self.assertRegex(self.consumer.logged(), f"{wrong['messageId']}.*ITS EFFECT HAPPENS AGAIN")
 
     def test_a_message_with_nothing_to_do_is_done(self):
         self.assertEqual(self.deliver(record("nothing")), [])
@@ -152,7 +152,7 @@ class ByAttribute(unittest.TestCase):
             with self.subTest(language):
                 failed, balance, log = self.deliver(language, client, *records)
                 self.assertEqual((failed, balance), (1, 1), log)
-                self.assertIn('its attribute "payment-id" is not there', log)
+                self.assertRegex(log, "its attribute .*payment-id.* is not there")
 
     def test_work_that_a_careless_handler_leaves_in_a_transaction_is_not_committed_with_the_next_message(self):
         copies = [record("fails", attributes={"payment-id": "p-1"}), record(attributes={"payment-id": "p-1"})]

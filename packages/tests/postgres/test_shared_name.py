@@ -63,7 +63,7 @@ class SharedName(unittest.TestCase):
             for fault in "BEGIN; LOCK lambda_inbox.inbox_reader", "ROLLBACK; DROP FUNCTION lambda_inbox.check_consumer":
                 other.execute(fault)
                 for language, client in *PACKAGES, ("python", "careless"):
-                    self.assertEqual(self.run_function("second", language, client, event=fault + client), "")
+                    self.assertNotRegex(self.run_function("second", language, client, event=fault + client), "WARN|ERROR")
         self.assertEqual(self.database.one("SELECT balance FROM account"), 7)
 
     def test_the_guides_statement_copies_the_keys_to_a_new_name(self):

@@ -70,8 +70,8 @@ async def send_async(record, idempotency_key):
     return send(record, idempotency_key)
 
 
-def print_outcome(id, outcome):
-    print(f"outcome: {outcome}", file=sys.stderr, flush=True)
+def print_outcome(id, outcome, reason):
+    print(f"outcome: {outcome} {reason or ''}", file=sys.stderr, flush=True)
 
 
 def set_up(name, options, variables):
@@ -93,7 +93,7 @@ for line in sys.stdin:
         consume = set_up(**delivery["setup"])
         continue
     try:
-        with still_clock.invocation(delivery, print_outcome=print_outcome) as context:
+        with still_clock.invocation(delivery, print_outcome=None if os.environ["LOGS_OUTCOMES"] else print_outcome) as context:
             response = consume(delivery["event"], context)
     except TypeError as error:
         response = {"error": str(error)}

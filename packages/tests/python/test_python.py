@@ -2,12 +2,13 @@
 
 import asyncio
 import functools
+import io
 import json
 import os
 import subprocess
 import sys
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, redirect_stdout, suppress
 from types import SimpleNamespace
 from unittest import mock
 
@@ -74,7 +75,7 @@ class Case(WithDatabase):
         context = SimpleNamespace(get_remaining_time_in_millis=lambda: 1000 * seconds, print_outcome=lambda *it: outcomes.append(it))
         function({"Records": records}, context)
         stored = "SELECT EXISTS (SELECT FROM effect WHERE id = '{}')"
-        return [(outcome, reason, self.database.one(stored.format(id))) for id, outcome, reason, _ in outcomes]
+        return [(outcome, reason, self.database.one(stored.format(id))) for id, outcome, reason in outcomes]
 
 
 BOOKED = ("processed", None, True)
@@ -258,7 +259,7 @@ class ReleasedForm(Case):
             if len(ran) == 520:
                 clock.enter_context(mock.patch("time.monotonic", lambda now=time.monotonic: now() + 60))
 
-        with ExitStack() as clock, self.assertLogs("lambda_inbox"):
+        with ExitStack() as clock, redirect_stdout(io.StringIO()):
             response = function({"Records": [record("1") for _ in range(600)]}, None)
         self.assertEqual((len(response["batchItemFailures"]), [it for it in asked if it]), (80, [600, 500, 20]))
 
@@ -280,7 +281,7 @@ class ReleasedForm(Case):
         self.assertEqual(self.deliver(plain, "") + self.deliver(waiting, ""), [BOOKED, BOOKED])
 
     def test_a_failure_harms_no_other_on_psycopg2_without_autocommit(self):
-        with closing(psycopg2.connect(self.database.url)) as connection, self.assertLogs("lambda_inbox"):
+        with closing(psycopg2.connect(self.database.url)) as connection:
 
             @exactly_once("payments", connection.cursor())
             def function(record, claim):
@@ -296,8 +297,7 @@ class ReleasedForm(Case):
         async def function(record, claim):
             await still_clock.sleep_async(60)
 
-        with self.assertLogs("lambda_inbox"):
-            self.assertRegex(self.deliver(function, "")[0][1], "^TimeoutError: it was stopped after")
+        self.assertRegex(self.deliver(function, "")[0][1], "^TimeoutError: it was stopped after")
 
 
 class Nothing(Case):
@@ -320,6 +320,6 @@ class Nothing(Case):
             else:
                 tasks.append(asyncio.ensure_future(forgotten(claim)))
 
-        with self.assertLogs("lambda_inbox", "ERROR") as logged:
+        with redirect_stdout(io.StringIO()) as logged:
             self.assertEqual(handler({"Records": batch}, None), {"batchItemFailures": [{"itemIdentifier": batch[0]["messageId"]}]})
-        self.assertIn("its claim has not committed", logged.output[0])
+        self.assertIn("its claim has not committed", logged.getvalue())

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -110,7 +111,7 @@ class Stops(Case):
         with ThreadPoolExecutor() as threads:
             for name, ran in zip(cases, threads.map(lambda it: self.python("stopped.py", *it), cases.items())):
                 with self.subTest(name):
-                    self.assertRegex(ran.stdout, r"\A[1-9]\d* stops\n\Z", ran.stderr[-2000:])
+                    self.assertRegex(re.sub(r'(?m)^{"timestamp".*\n', "", ran.stdout), r"\A[1-9]\d* stops\n\Z", ran.stderr[-2000:])
 
     def test_a_stop_leaves_no_lock_locked_and_ends_a_wait_for_one(self):
         if sys.version_info < (3, 10):
@@ -137,7 +138,7 @@ class Stops(Case):
         ran = self.python("-c", HIDDEN, AWS_LAMBDA_FUNCTION_NAME="payments")
         answered = [line.split()[1] for line in ran.stdout.splitlines() if line.startswith("answered")]
         self.assertEqual((ran.returncode, answered), (1, ["fails", "60", "0", "fails", "60", "60"]), ran.stderr)
-        self.assertIn("since one was stopped", ran.stderr)
+        self.assertIn("since one was stopped", ran.stdout)
 
     def test_the_process_does_not_end_if_a_stream_can_go_on(self):
         ran = self.python("-c", PARKS, AWS_LAMBDA_FUNCTION_NAME="parks")

@@ -1,5 +1,6 @@
 """What the tests share: databases, and consumers in processes of their own."""
 
+import fcntl
 import json
 import os
 import pathlib
@@ -95,6 +96,8 @@ class Consumer:
         else:
             start = partial(start_python, client, [f"{program}.py", *arguments])
         self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - stop() closes it
+        # Both the process and invoke() write to it.
+        fcntl.fcntl(self.log, fcntl.F_SETFL, os.O_APPEND)
         variables = os.environ | (variables or {}) | ({"AWS_LAMBDA_FUNCTION_NAME": function} if function else {})
         self.process = start(
             cwd=TESTS / language,
@@ -124,8 +127,10 @@ class Consumer:
         watchdog.start()
         try:
             answer = self.process.stdout.readline()
-            # A client may print something too.
+            # The inbox's log comes here too, and a client may print something.
             while answer and not answer.startswith(('{"batchItemFailures', '{"error')):
+                if answer.startswith('{"timestamp"'):
+                    os.write(self.log.fileno(), answer.encode())
                 answer = self.process.stdout.readline()
         finally:
             watchdog.cancel()

@@ -2,7 +2,6 @@
 
 import io
 import json
-import logging
 import os
 import re
 import subprocess
@@ -60,9 +59,6 @@ class Shop(unittest.TestCase):
         self.cleanups, self.log = ExitStack(), io.StringIO()
         self.addCleanup(self.cleanups.close)
         self.cleanups.enter_context(redirect_stdout(self.log))
-        logger, to_log = logging.getLogger("lambda_inbox"), logging.StreamHandler(self.log)
-        logger.addHandler(to_log)
-        self.addCleanup(logger.removeHandler, to_log)
         self.connection.execute("TRUNCATE booking, lambda_inbox.inbox")
 
     def connect(self):

@@ -62,15 +62,14 @@ class EachLanguage:
         self.a_failure_has_its_reason()
 
     def a_failure_has_its_reason(self):
-        """exactlyOnce has it in the log instead. This is part of another test, because each sandbox takes seconds."""
+        """This is part of another test, because each sandbox takes seconds."""
         event = self.folder / "event.json"
         event.write_text(event.read_text().replace("7", "8").replace("m-1", "m-2"))
         ran = self.type("invoke", "event.json", "--handler", "src/index.handler", code=1)
         self.assertRegex(ran.stdout, r"\Am-2: failed: \w+: there is no such account\n\Z")
         (self.folder / self.sample).write_text(self.released)
         ran = self.type("invoke", "event.json", code=1)
-        self.assertEqual(ran.stdout, "m-2: failed\n")
-        self.assertIn("the reason", ran.stderr)
+        self.assertRegex(ran.stdout, r"\Am-2: failed: .*the reason\n\Z")
 
 
 class WithoutSample(unittest.TestCase):

@@ -1,8 +1,6 @@
 'use strict';
 
-// The three forms of the log: JSON lines as Rust writes them, the user's logger, and lines of text.
-
-const { printable } = require('./errors');
+// The two forms of the log: JSON lines as Rust writes them, and the user's logger.
 
 /** @import { Logger } from '../../index.js' */
 
@@ -18,8 +16,10 @@ function jsonLog(consumer) {
   return (level, message, fields) => {
     if (LEVELS.indexOf(level) < least) return;
     const line = { timestamp: new Date().toISOString(), level: level.toUpperCase(), fields: { message, consumer, ...fields }, target: 'lambda_inbox' };
+    // Some viewers begin a new line at these characters, which a producer may have put into an ID.
+    const text = JSON.stringify(line).replace(/[\x85\u2028\u2029]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`);
     // Lambda would put a prefix before a line of console.log.
-    process.stdout.write(`${JSON.stringify(line)}\n`);
+    process.stdout.write(`${text}\n`);
   };
 }
 
@@ -40,12 +40,4 @@ function usersLog(consumer, logger) {
   };
 }
 
-/** @type {(consumer: string) => Log} */
-function textLog(consumer) {
-  return (level, message, { message_id, reason } = {}) => {
-    const subject = message_id === undefined ? `${consumer}:` : `${consumer}, message ${printable(String(message_id))}`;
-    if (level !== 'debug') console[level](`lambda-inbox: ${subject} ${message}${reason ? `: ${reason}` : ''}`);
-  };
-}
-
-module.exports = { jsonLog, textLog, usersLog };
+module.exports = { jsonLog, usersLog };

@@ -50,7 +50,7 @@ class PostgresEngine {
    * @param {Message[]} messages
    */
   async skipDuplicates(messages) {
-    const { consumer, settings, log } = this.invocation;
+    const { settings, log } = this.invocation;
     // Without a look-up, the first claim must detect a dead connection. That requires a single
     // worker, because with several, a timeout may only mean that the pool is busy.
     const hasOneWorker = Math.min(messages.length, settings.concurrency) === 1;
@@ -58,7 +58,7 @@ class PostgresEngine {
     const mayOmitLookUp = this.lookUpPolicy?.beginBatch(messages, canClaimAhead) ?? false;
     this.#claimsAhead = mayOmitLookUp && canClaimAhead;
 
-    warnAboutNilIds(consumer, messages, log);
+    warnAboutNilIds(messages, log);
     await this.lookUp(messages, mayOmitLookUp);
     await checkDeployment(this.invocation, messages, this.#privileges);
   }

@@ -248,7 +248,7 @@ function attemptOf(message, { state, runner, error }) {
   if (runner === message) {
     if (state === 'done') return { stage: 'committed' };
     if (unlisted(error) instanceof Permanent) return { stage: 'claimed', error };
-    if (error) return hindered('aborted', `failed and comes back: ${reason(error)}`);
+    if (error) return hindered('aborted', reason(error));
     if (state === 'running') return hindered('aborted', 'comes back, because its handler has not ended in time; its key stays claimed');
     return hindered('unconfirmed', 'was handled, but Redis did not confirm that it is marked as done, so it comes back AND MAY RUN AGAIN');
   }

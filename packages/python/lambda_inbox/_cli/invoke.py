@@ -16,15 +16,11 @@ from ..testing import LambdaContext
 
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
 
-# These outcomes read better in other words.
-WORDS = {"duplicate": "duplicate skipped", "duplicates": "duplicate skipped"}
-
 
 class Context(LambdaContext):
-    def print_outcome(self, id: str, outcome: str, reason: str | None = None, is_logged: bool = False) -> None:
-        """exactly_once writes the reason to its log, so we do not repeat it."""
-        why = f": {reason}" if reason and not is_logged and outcome != "duplicate" else ""
-        print(f"{id}: {WORDS.get(outcome, outcome)}{why}", flush=True)
+    def print_outcome(self, id: str, outcome: str, reason: str | None = None) -> None:
+        why = f": {reason}" if reason else ""
+        print(f"{id}: duplicate skipped" if outcome == "duplicate" else f"{id}: {outcome}{why}", flush=True)
 
 
 def invoke(file: Path, name: str) -> int:

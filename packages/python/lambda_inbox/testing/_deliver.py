@@ -15,9 +15,6 @@ from ._second_commit import LateWrites
 
 Function = Callable[[Any, Any], Any]
 
-# The inbox on Redis names this outcome after its metric.
-OUTCOMES = {"duplicates": "duplicate"}
-
 FAULTS = {"failed", "poison", "mismatch", "parked"}
 
 PLANNED_FAILURE = "the test has rolled the transaction back"
@@ -86,11 +83,11 @@ class _Recorder(LambdaContext):
         self.fails_before_commit = fails_before_commit
         self.outcomes: list[tuple[str, str, str | None]] = []
 
-    def print_outcome(self, id: str, outcome: str, reason: str | None = None, is_logged: bool = False) -> None:
+    def print_outcome(self, id: str, outcome: str, reason: str | None = None) -> None:
         # An assertion on the outcome would not show why it has failed.
-        if outcome in FAULTS and reason and not is_logged and not self.fails_before_commit:
+        if outcome in FAULTS and reason and not self.fails_before_commit:
             print(f"lambda-inbox: {id}: {outcome}: {reason}", file=sys.stderr)
-        self.outcomes.append((id, OUTCOMES.get(outcome, outcome), reason or None))
+        self.outcomes.append((id, outcome, reason or None))
 
 
 def _copy(event: Event, earlier_deliveries: int) -> Event:

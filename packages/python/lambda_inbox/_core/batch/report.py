@@ -7,11 +7,12 @@ import os
 import time
 import traceback
 from itertools import groupby
+from typing import Any
 
 from ..ground.errors import first_line, real_error
-from ..ground.log import Log, is_written, log_of
+from ..ground.log import Log, is_written
 from ..outcome.outcomes import Judged, Verdict, metrics_of
-from ..outcome.verdict import GROUP_BLOCKED, PROCESSED, judge_batch
+from ..outcome.verdict import PROCESSED, judge_batch
 from ..record.messages import Message
 from .invocation import Invocation
 
@@ -27,43 +28,42 @@ FRAMES_MAX = 20
 def report(invocation: Invocation, messages: list[Message]) -> Judged:
     """Reports each message's verdict, and returns them."""
     judged = judge_batch(messages, invocation.form.judge_attempt)
-    metrics, not_started = metrics_of(judged), 0
-    shows_all = hasattr(invocation.context, "print_outcome")
-    explains_success = shows_all or invocation.settings.has_logger or is_written("debug")
-    for message, verdict in judged:
-        if verdict.outcome == "not_started" and message.place != "parked":
-            not_started += 1
-            if not_started <= NOT_STARTED_LINES_MAX or shows_all:
-                _explain(invocation, message, verdict)
-        elif explains_success or verdict is not PROCESSED:
-            _explain(invocation, message, verdict)
-        if verdict.outcome == "duplicate":
-            warn_of_lasting_id(message, invocation.log)
-        if message.is_noted and message.place == "parked":
-            metrics.append("parked")
-    _count(invocation.consumer, metrics)
+    log_verdicts(judged, invocation.log, invocation.context, invocation.settings.has_logger)
+    _count(invocation.consumer, metrics_of(judged) + ["parked" for it in messages if it.is_noted and it.place == "parked"])
     invocation.spans.note_outcomes(judged)
     return judged
 
 
-def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None:
-    id, reason = message.record["messageId"], verdict.reason
+def log_verdicts(judged: Judged, log: Log, context: Any, has_logger: bool = False) -> None:
+    # The command `invoke` and the test helper have it, and show the outcomes themselves.
+    print_outcome = getattr(context, "print_outcome", None)
+    explains_success, not_started = has_logger or is_written("debug"), 0
+    for message, verdict in judged:
+        if print_outcome:
+            print_outcome(message.record["messageId"], "parked" if message.place == "parked" else verdict.outcome, verdict.reason)
+        elif verdict.outcome == "not_started" and message.place != "parked":
+            not_started += 1
+            if not_started <= NOT_STARTED_LINES_MAX:
+                _explain(log, message, verdict)
+        elif explains_success or verdict is not PROCESSED:
+            _explain(log, message, verdict)
+        if verdict.outcome == "duplicate":
+            _warn_of_lasting_id(message, log)
+
+
+def _explain(log: Log, message: Message, verdict: Verdict) -> None:
+    reason = verdict.reason
     if verdict.has_frames and message.state.error is not None:
         reason = f"{reason}\n{_frames(message.state.error)}".rstrip()
-    fields = {"message_id": id}
-    if invocation.settings.logs_text:
-        level, text = _sentence(message, verdict._replace(reason=reason))
-    else:
-        level, text = _line(message, verdict)
-        fields.update(key=message.key and message.key.id, outcome=verdict.outcome, reason=reason)
-    # The command `invoke` and the test helper have it, and show the outcomes themselves.
-    print_outcome = getattr(invocation.context, "print_outcome", None)
-    if not (print_outcome and (level == "info" or not invocation.settings.logs_in_tests)):
-        invocation.log(level, text, fields)
-        if message.place == "parked" and message.is_noted:
-            invocation.log("error", "record parked: see `inboxctl parked`", fields)
-    if print_outcome:
-        print_outcome(id, "parked" if message.place == "parked" else verdict.outcome, verdict.reason, invocation.settings.logs_in_tests)
+    fields = {
+        "message_id": message.record["messageId"],
+        "key": message.key and message.key.id,
+        "outcome": verdict.outcome,
+        "reason": reason,
+    }
+    log(*_line(message, verdict), fields)
+    if message.place == "parked" and message.is_noted:
+        log("error", "record parked: see `inboxctl parked`", fields)
 
 
 def _line(message: Message, verdict: Verdict) -> tuple[str, str]:
@@ -79,27 +79,7 @@ def _line(message: Message, verdict: Verdict) -> tuple[str, str]:
     return "warn", "record failed" if message.item else REPORTED
 
 
-def _sentence(message: Message, verdict: Verdict) -> tuple[str, str]:
-    """What exactly_once logs behind the message's id, if it has no logger."""
-    outcome, why, and_then = verdict.outcome, verdict.reason or "", "" if message.place else " and comes back"
-    if outcome == "duplicate":
-        skipped = "was processed before, and is skipped"
-        return ("error", f"{skipped}, but {why}") if verdict.is_bug else ("info", skipped)
-    if verdict.is_bug:
-        return "error", why
-    if why == GROUP_BLOCKED:
-        return "info", f"was not started{and_then}: {why}"
-    if outcome == "mismatch" and message.state.is_done:
-        return "warn", f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
-    return {
-        "mismatch": ("error", f"is a mismatch{and_then}: {why}"),
-        "busy": ("info", f"is busy{and_then}: {why}"),
-        "poison": ("error", f"can never be processed: {why}"),
-        "failed": ("error", f"failed{'' if message.state.is_past_claim else ' before it was claimed'}{and_then}: {why}"),
-    }.get(outcome, ("error", f"is skipped, because {why}") if message.place == "parked" else ("debug", outcome))
-
-
-def warn_of_lasting_id(message: Message, log: Log) -> None:
+def _warn_of_lasting_id(message: Message, log: Log) -> None:
     """For a duplicate. Its sender cannot tell a new event from a second run if both have the same key and body."""
     if message.key and message.key.source == "outbox" and message.key.id.startswith("ffff"):
         text = (
@@ -109,9 +89,9 @@ def warn_of_lasting_id(message: Message, log: Log) -> None:
         log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 
 
-def warn_about_nil_ids(consumer: str, messages: list[Message], log: Log | None = None) -> None:
+def warn_about_nil_ids(messages: list[Message], log: Log) -> None:
     for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.advice):
-        (log or log_of(consumer))("warn", advice)
+        log("warn", advice)
 
 
 def _text(error: BaseException) -> str:

@@ -1,4 +1,4 @@
-"""Where our lines go: to the user's logger, as JSON to standard output, or as text to the logger "lambda_inbox"."""
+"""Where our lines go: to the user's logger, or as JSON to standard output."""
 
 from __future__ import annotations
 
@@ -8,18 +8,14 @@ import os
 import time
 from typing import Any, Protocol
 
-from .errors import printable
-
 LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warn": logging.WARNING, "error": logging.ERROR}
-
-log = logging.getLogger("lambda_inbox")
 
 
 class Log(Protocol):
     def __call__(self, level: str, message: str, fields: dict[str, Any] | None = None, /) -> None: ...
 
 
-def log_of(consumer: str, logger: Any = None, is_json: bool = False) -> Log:
+def log_of(consumer: str, logger: Any = None) -> Log:
     if logger is not None and not all(callable(getattr(logger, name, None)) for name in ("debug", "info", "warning", "error")):
         raise TypeError("`logger` needs the methods debug, info, warning and error, like a logging.Logger")
 
@@ -32,11 +28,8 @@ def log_of(consumer: str, logger: Any = None, is_json: bool = False) -> Log:
                 getattr(logger, "warning" if level == "warn" else level)(message, extra={"consumer": consumer, **extra})
             except Exception:  # noqa: BLE001 - a faulty logger must not send booked messages back
                 _write_json(level, {"message": message, "consumer": consumer, **given})
-        elif is_json:
+        else:
             _write_json(level, {"message": message, "consumer": consumer, **given})
-        elif level != "debug":
-            subject = f"{consumer}, message {printable(given['message_id'])}" if "message_id" in given else f"{consumer}:"
-            log.log(LEVELS[level], "%s %s%s", subject, message, f": {given['reason']}" if "reason" in given else "")
 
     return write
 

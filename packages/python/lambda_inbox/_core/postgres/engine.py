@@ -34,7 +34,7 @@ class PostgresEngine:
             self._may_omit_look_up = self.look_up_policy.begin_batch(messages, can_claim_ahead)
             self._claims_ahead = self._may_omit_look_up and can_claim_ahead
 
-        warn_about_nil_ids(invocation.consumer, messages, invocation.log)
+        warn_about_nil_ids(messages, invocation.log)
         await self._look_up(messages, self._may_omit_look_up)
         if messages:
             await check_deployment(invocation, messages)

@@ -69,7 +69,7 @@ class _Claim:
             if self.error is not None and isinstance(real_error(self.error), Permanent):
                 return Attempt("claimed", self.error)
             if self.error is not None:
-                return hindered("aborted", f"failed and comes back: {_text(self.error)}")
+                return hindered("aborted", _text(self.error))
             if self.state == "done":
                 return Attempt("committed")
             return hindered(
