@@ -67,10 +67,6 @@ class Copy(unittest.TestCase):
             self.assertEqual({long, short}, {"lambda-inbox 0.1.987\n"})
             self.assertIn("--version", usage)
 
-    def test_a_version_that_cargo_would_not_update_to_is_refused(self):
-        self.replace("Cargo.toml", f'\nversion = "{self.version}"', '\nversion = "0.2.0"')
-        self.fails("version --write", "must be 0.1.N")
-
     def test_a_changed_or_missing_file_is_named_and_written_again(self):
         for script, name in [
             ("copies", "crates/inboxctl/sandbox/sandbox.sh"),

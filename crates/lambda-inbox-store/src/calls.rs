@@ -143,8 +143,7 @@ impl Store {
         Ok(ended.result)
     }
 
-    /// Returns the ID of the call's stored attempt, or `None` if the query fails, as it does before
-    /// schema version 27.
+    /// Returns the ID of the call's stored attempt, or `None` if the query fails.
     pub async fn find_attempt(&self, call: &CallAttempt, until: Instant) -> Option<String> {
         let arguments = call.arguments();
         let query = self.query_on_spare::<Found>("find_attempt(?1, ?2, ?3)", &arguments, until);
@@ -217,9 +216,6 @@ pub enum CallRecordError {
     /// The spare connection could not be opened.
     #[error("once needs one connection more than LAMBDA_INBOX_CONNECTIONS, but could not open it")]
     Connect(#[from] StoreError),
-    /// The schema is older than version 26.
-    #[error("once needs version 26 of the inbox's tables, so run the migrations")]
-    NotMigrated(#[source] sqlx::Error),
     /// An argument is invalid, or the role lacks a privilege.
     #[error("the database refused to record the call")]
     Refused(#[source] sqlx::Error),
@@ -257,7 +253,6 @@ impl CallRecordError {
 impl From<sqlx::Error> for CallRecordError {
     fn from(error: sqlx::Error) -> Self {
         match sqlstate(&error).as_deref() {
-            Some("42883" | "42P01") => Self::NotMigrated(error),
             Some(code) if code.starts_with("22") || code.starts_with("42") => Self::Refused(error),
             _ => Self::Query(error),
         }

@@ -6,13 +6,12 @@
 //! deliver it, its status is `stored` (retried automatically), `parked` (waiting for an operator)
 //! or `due` (queued for a retry by an operator).
 //!
-//! Each request runs in its own transaction. It takes one round trip, or two if it has to fall back
-//! to the SQL for an older schema.
+//! Each request runs in its own transaction, and takes one round trip.
 
 use crate::connection::Connection;
 use crate::key::Consumer;
 use crate::post_commit::failure_log::FailureLogError;
-use crate::schema::Profile;
+use crate::schema::{OutdatedSchema, Profile, SCHEMA_OUTDATED, Schema};
 use crate::sql::literal::Arguments;
 use crate::sql::template::Template;
 use lambda_inbox_connect::sqlstate;
@@ -42,8 +41,8 @@ pub enum Parking<'a> {
     Sources,
     /// Reserves the next stored or due records for this invocation, and returns them.
     Take {
-        /// The source of the records, such as `kinesis:orders`, or `None` for all sources.
-        source: Option<&'a str>,
+        /// The source of the records, such as `kinesis:orders`.
+        source: &'a str,
         /// How long the records' groups are reserved. The reservation ends earlier once every
         /// record has failed or been released.
         time: Duration,
@@ -172,27 +171,19 @@ impl Connection {
         until: Instant,
     ) -> (Option<Self>, Result<Vec<ParkedRow>, ParkingError>) {
         let table = self.table();
-        let schema = table.schema.quoted();
-        let mut sql = request_sql(&schema, consumer, request);
+        let mut sql = request_sql(&table.schema, consumer, request);
         // Disable sequential scans, because without statistics the DELETE would scan the whole
         // table. The setting is omitted behind a pooler, because a SET makes RDS Proxy pin the
         // session.
         if matches!(request, Parking::Release { .. }) && table.profile == Profile::Direct {
             sql.insert_str(0, "SET LOCAL enable_seqscan = off; ");
         }
-        let (mut connection, mut rows) = self.run_in_own_transaction(sql, until).await;
-        if rows
-            .as_ref()
-            .is_err_and(FailureLogError::is_undefined_function)
-            && let Some(sql) = old_schema_sql(&schema, consumer, request)
-            && let Some(usable) = connection.take()
-        {
-            (connection, rows) = usable.run_in_own_transaction(sql, until).await;
-        }
+        let (mut connection, rows) = self.run_in_own_transaction(sql, until).await;
         connection.iter_mut().for_each(Self::record_response);
         let rows = rows.map_err(|error| match error {
             FailureLogError::NoAnswer => ParkingError::NoAnswer,
             FailureLogError::Refused(error) => match sqlstate(&error) {
+                Some(code) if code == SCHEMA_OUTDATED => ParkingError::Outdated(OutdatedSchema),
                 Some(code) if code.starts_with("42") || code == "3F000" => {
                     ParkingError::Setup(error)
                 }
@@ -207,7 +198,12 @@ impl Connection {
 
 /// Returns the SQL for a request. Its result has a single column, in the format that [`parse_row`]
 /// reads.
-fn request_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> String {
+///
+/// An invocation begins with `FailedBefore` or `Sources`, so these two check the schema's version
+/// before anything is written.
+fn request_sql(schema: &Schema, consumer: &Consumer, request: &Parking<'_>) -> String {
+    let version_check = schema.require_current_sql();
+    let schema = &schema.quoted();
     let arguments = Arguments::default().text(Some(consumer.as_str()));
     let uuid_array = |ids: &[Uuid]| {
         let ids: Vec<String> = ids.iter().map(Uuid::to_string).collect();
@@ -217,7 +213,7 @@ fn request_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> Stri
         Parking::FailedBefore(ids) => (
             format!(
                 "SELECT concat(id, ' ', failures, CASE WHEN is_parked THEN ' parked' ELSE ' failing' END) \
-                 FROM {schema}.failed_before(?1, ?2)"
+                 FROM {schema}.failed_before(?1, ?2) WHERE {version_check}"
             ),
             arguments.text(Some(&uuid_array(ids))),
         ),
@@ -232,7 +228,8 @@ fn request_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> Stri
         ),
         Parking::Sources => (
             format!(
-                "SELECT ' 0 stored ' || encode(convert_to(name, 'UTF8'), 'hex') FROM {schema}.waiting_sources(?1) AS name"
+                "SELECT ' 0 stored ' || encode(convert_to(name, 'UTF8'), 'hex') \
+                 FROM {schema}.waiting_sources(?1) AS name WHERE {version_check}"
             ),
             arguments,
         ),
@@ -241,22 +238,17 @@ fn request_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> Stri
             time,
             is_repeat,
             patience,
-        } => {
-            let function_arguments = format!("?1, ?2, {is_repeat}, ?3, {}", patience.may_overtake);
-            let function_call = match source {
-                Some(_) => format!("take_from(?4, {function_arguments})"),
-                None => format!("take_records({function_arguments})"),
-            };
-            (
-                format!(
-                    "SELECT concat(id, ' 0 stored ', encode(record, 'hex')) FROM {schema}.{function_call}"
-                ),
-                arguments
-                    .number(Some(seconds(*time)))
-                    .number(Some(seconds(patience.park_after)))
-                    .bytes(source.unwrap_or_default().as_bytes()),
-            )
-        }
+        } => (
+            format!(
+                "SELECT concat(id, ' 0 stored ', encode(record, 'hex')) \
+                 FROM {schema}.take_from(?4, ?1, ?2, {is_repeat}, ?3, {})",
+                patience.may_overtake
+            ),
+            arguments
+                .number(Some(seconds(*time)))
+                .number(Some(seconds(patience.park_after)))
+                .bytes(source.as_bytes()),
+        ),
         Parking::Release {
             committed,
             not_run,
@@ -286,18 +278,6 @@ fn request_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> Stri
         }
     };
     Template(sql).render(&arguments)
-}
-
-/// Returns the fallback SQL for a schema older than version 22, or `None` if the request has none.
-/// Such a schema cannot distinguish sources, so it is treated as having one source with an empty
-/// name.
-fn old_schema_sql(schema: &str, consumer: &Consumer, request: &Parking<'_>) -> Option<String> {
-    let mut request = *request;
-    if let Parking::Take { source, .. } = &mut request {
-        *source = None;
-        return Some(request_sql(schema, consumer, &request));
-    }
-    matches!(request, Parking::Sources).then(|| "SELECT ' 0 stored'".to_owned())
 }
 
 /// Returns the statement that records one failure. `consumer_argument` must contain only the
@@ -366,6 +346,9 @@ fn parse_row(row: &PgRow) -> Option<ParkedRow> {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ParkingError {
+    /// The schema must be migrated.
+    #[error(transparent)]
+    Outdated(OutdatedSchema),
     /// The table or one of its functions is missing, or the role lacks a privilege.
     #[error(
         "this source needs the table inbox_parked; run the migrations, and grant the role SELECT, INSERT, UPDATE and \

@@ -74,8 +74,8 @@ pub enum OutboxIds {
     /// body, the destination and a publish counter. It never changes over time, does not depend on
     /// the queue, and is the same in Node, Python and SQL. Choose this for a new consumer.
     ///
-    /// It requires schema version 13. A receiver with the time-ordered layout rejects these ids, so
-    /// publish messages for such a receiver with a [`fresh_id`](crate::outbox::Outgoing::fresh_id).
+    /// A receiver with the time-ordered layout rejects these ids, so publish messages for such a
+    /// receiver with a [`fresh_id`](crate::outbox::Outgoing::fresh_id).
     Lasting,
 }
 

@@ -119,19 +119,6 @@ async fn payments_are_booked_if_the_name_cannot_be_checked() {
 }
 
 #[tokio::test]
-async fn it_warns_on_tables_without_the_other_checks() {
-    let mut bank = Bank::open().await;
-    bank.execute("DROP FUNCTION lambda_inbox.check_consumer")
-        .await;
-    for (count, name) in ["first", "second"].into_iter().enumerate() {
-        assert_eq!(
-            warnings(bank.local("payments"), name, [1, 2]).await.len(),
-            count
-        );
-    }
-}
-
-#[tokio::test]
 async fn a_new_name_is_told_that_it_has_no_keys() {
     let mut bank = Bank::open().await;
     for _version in 0..2 {

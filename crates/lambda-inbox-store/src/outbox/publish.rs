@@ -6,21 +6,21 @@ use crate::key::Entry;
 use crate::schema::Schema;
 use sqlx::postgres::PgArguments;
 use sqlx::query::Query;
-use sqlx::{AssertSqlSafe, Executor, PgConnection, Postgres, Row};
+use sqlx::{AssertSqlSafe, PgConnection, Postgres, Row};
 use uuid::Uuid;
 
 /// Inserts a message in the caller's transaction. Returns `false` and inserts nothing if a message
 /// with this id exists.
 ///
 /// If `can_prepare` is true, this uses a named prepared statement and takes one round trip.
-/// Otherwise it takes two, or three for a FIFO destination.
+/// Otherwise it takes two.
 pub async fn publish(
     connection: &mut PgConnection,
     schema: &Schema,
     row: &OutboxRow,
     can_prepare: bool,
 ) -> sqlx::Result<bool> {
-    let position = position_sql(connection, schema, row, can_prepare).await?;
+    let position = position_sql(schema, row);
     let sql = insert_sql(schema, "$7::text::uuid", &position);
     let query = bind_row(sql, row).persistent(can_prepare).bind(&row.id);
     Ok(query.execute(connection).await?.rows_affected() == 1)
@@ -40,7 +40,7 @@ pub async fn publish_lasting(
     sequence_number: u32,
     can_prepare: bool,
 ) -> sqlx::Result<(Uuid, bool)> {
-    let position = position_sql(connection, schema, row, can_prepare).await?;
+    let position = position_sql(schema, row);
     let sql = format!(
         "WITH made AS MATERIALIZED (SELECT {}.outbox_id($7, $8, $9, $10, $1::text, $11::int8::int4) AS id), \
          stored AS ({} RETURNING 1) SELECT id::text, EXISTS (SELECT FROM stored) FROM made",
@@ -93,36 +93,20 @@ fn bind_row(sql: String, row: &OutboxRow) -> Query<'_, Postgres, PgArguments> {
 ///   other publishers.
 ///
 /// The SQL function `publish` applies the same rules.
-async fn position_sql(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    row: &OutboxRow,
-    can_prepare: bool,
-) -> sqlx::Result<String> {
+fn position_sql(schema: &Schema, row: &OutboxRow) -> String {
     if !row.is_ordered {
-        return Ok("NULL".to_owned());
+        return "NULL".to_owned();
     }
     let schema = schema.quoted();
-    // RDS Proxy pins a session whose SQL contains `nextval`, so call a wrapper function instead,
-    // unless the connection is direct (`can_prepare` is true). A schema older than version 16
-    // lacks the wrapper, and falls back to `nextval`.
-    let function = format!("{schema}.next_outbox_position()");
-    let next_position = match !can_prepare && function_exists(connection, &function).await? {
-        true => function,
-        false => format!("nextval('{schema}.outbox_position')"),
-    };
-    Ok(format!(
+    // RDS Proxy pins a session whose SQL contains `nextval`, so this function wraps it.
+    let next_position = format!("{schema}.next_outbox_position()");
+    format!(
         "CASE WHEN current_setting('transaction_isolation') <> 'serializable' AND EXISTS (\
            SELECT FROM pg_catalog.pg_trigger \
            WHERE tgrelid = '{schema}.outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A') \
          THEN -{next_position} ELSE (\
            SELECT {next_position} FROM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda_inbox/outbox', $1, $2), 0))) END"
-    ))
-}
-
-async fn function_exists(connection: &mut PgConnection, function: &str) -> sqlx::Result<bool> {
-    let sql = AssertSqlSafe(format!("SELECT to_regprocedure('{function}') IS NOT NULL"));
-    connection.fetch_one(sqlx::raw_sql(sql)).await?.try_get(0)
+    )
 }
 
 /// Queues an already sent message to be sent again. A waiting, parked or skipped message is left

@@ -2,7 +2,6 @@
 //! name. The rules and warnings are in the SQL function `check_consumer`, which the Rust, Node and
 //! Python libraries share.
 
-use super::failure_log::FailureLogError;
 use crate::connection::Connection;
 use crate::key::Consumer;
 use crate::sql::literal::Arguments;
@@ -28,7 +27,7 @@ impl Connection {
     /// `check_consumer`, or `None` if the query fails or does not finish by `until`. The connection
     /// is returned to the store if it is still usable.
     ///
-    /// This takes one round trip, or two if the schema is older than version 21.
+    /// This takes one round trip.
     ///
     /// Cancel safe: dropping the future closes the connection.
     pub async fn check_consumer(self, reader: &Reader<'_>, until: Instant) -> Option<String> {
@@ -39,20 +38,9 @@ impl Connection {
             .text(Some(reader.queue))
             .texts(reader.own_names.iter().map(|name| Some(name.as_str())));
         let sql = Template(format!("SELECT {schema}.check_consumer(?1, ?2, ?3, ?4)"));
-        let (mut connection, mut rows) = self
+        let (connection, rows) = self
             .run_in_own_transaction(sql.render(&arguments), until)
             .await;
-        if rows
-            .as_ref()
-            .is_err_and(FailureLogError::is_undefined_function)
-        {
-            let sql = Template(format!(
-                "SELECT json_build_object('warnings', json_build_object('shared_names', {schema}.note_reader(?1, ?2, ?3)))::text"
-            ));
-            (connection, rows) = connection?
-                .run_in_own_transaction(sql.render(&arguments), until)
-                .await;
-        }
         connection?.keep();
         rows.ok()?.first()?.try_get(0).ok()?
     }

@@ -129,10 +129,9 @@ impl Table {
         // Every new direct connection runs this query, so it avoids joins and aggregates, which
         // would make the session load much more of the catalog.
         let table_oid = format!("'{inbox}'::regclass::oid");
-        // `ln` raises `SCHEMA_OUTDATED` if its argument is 0.
-        let is_current = self.schema.is_current_sql();
+        let version_check = self.schema.require_current_sql();
         format!(
-            "SELECT ln(({is_current})::int::float8), \
+            "SELECT {version_check}, \
              1 / (EXISTS (SELECT FROM pg_constraint WHERE conrelid = {table_oid} AND contype = 'p') \
                AND EXISTS (SELECT FROM pg_trigger \
                  WHERE tgrelid = {table_oid} AND tgname = '{name}_commit' AND tgenabled = 'A'))::int{pooler_check}"

@@ -21,6 +21,12 @@ impl Schema {
         let schema = self.quoted();
         format!("to_regprocedure('{schema}.{NEWEST_FUNCTION}') IS NOT NULL")
     }
+
+    /// Like [`is_current_sql`](Self::is_current_sql), but instead of being false, the condition
+    /// fails with [`SCHEMA_OUTDATED`](super::SCHEMA_OUTDATED), as `ln` does for 0.
+    pub(crate) fn require_current_sql(&self) -> String {
+        format!("ln(({})::int::float8) = 0", self.is_current_sql())
+    }
 }
 
 /// The inbox's tables must be migrated before this release can use them.

@@ -1,6 +1,6 @@
 //! The statements on the hot path, which are built once for the configured table.
 
-use crate::schema::{Layout, Profile, Schema, Table, dollar_quote};
+use crate::schema::{Layout, Profile, Schema, Table};
 use crate::sql::parts::{
     HANDLER_LOCK_TIMEOUT, HAS_STANDBYS_SQL, key_condition, primary_key_columns, timestamp_sql,
 };
@@ -103,20 +103,8 @@ fn select_fingerprints(table: &Table) -> Template {
 
 /// Returns SQL that makes the transaction's COMMIT wait until all earlier commits are on disk and
 /// on the synchronous standbys.
-///
-/// A schema older than version 9 lacks the function `flush()`. In such a schema every claim already
-/// waits for the disk, so only standbys can be behind. If there are any, the fallback writes a WAL
-/// record to make the COMMIT wait for them. The fallback does not change `synchronous_commit`,
-/// because RDS Proxy pins every session that sends `set_config`.
 pub(crate) fn flush_sql(schema: &Schema) -> String {
-    let function = format!("{}.flush()", schema.quoted());
-    let quote = dollar_quote("flush");
-    format!(
-        "DO {quote} BEGIN IF to_regprocedure('{function}') IS NOT NULL THEN PERFORM {function}; \
-         ELSIF {HAS_STANDBYS_SQL} AND NOT pg_is_in_recovery() THEN \
-           PERFORM pg_logical_emit_message(true, 'inbox flush', ''); \
-         END IF; END {quote}"
-    )
+    format!("SELECT {}.flush()", schema.quoted())
 }
 
 /// Returns a query for the SQS MessageId of the delivery that committed a key. The result is always

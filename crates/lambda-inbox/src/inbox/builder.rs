@@ -167,23 +167,18 @@ impl InboxBuilder {
         /// crash.
         ///
         /// # Enabling and disabling it
-        /// Check the following first, and then enable it in a separate deployment. **Otherwise a
-        /// crash can lose a message.**
-        /// 1. Every Rust function with this consumer name, and `lambda-inbox-operate` if you deploy
-        ///    it, must run release 0.1.2 or later. Earlier releases acknowledge a duplicate whose
-        ///    key is not yet on disk.
-        /// 2. Programs in other languages that use this consumer name must call `has_committed()`
-        ///    in autocommit mode. In Node, the `query` function that you pass to `exactlyOnce` must
-        ///    use autocommit.
+        /// Programs in other languages that use this consumer name must call `has_committed()` in
+        /// autocommit mode. In Node, the `query` function that you pass to `exactlyOnce` must use
+        /// autocommit. Check that before you enable this setting. **Otherwise a crash can lose a
+        /// message.**
         ///
-        /// You can disable it at any time. If you plan to downgrade, disable it first, in a
-        /// separate deployment. Roles need `EXECUTE` on `flush()` until all keys written with this
-        /// setting have been pruned. They have that privilege by default.
+        /// You can disable it at any time. Roles need `EXECUTE` on `flush()` until all keys written
+        /// with this setting have been pruned. They have that privilege by default.
         ///
         /// # Limits
-        /// It has no benefit before schema version 9, behind a pooler, for bulk handlers, with
-        /// `synchronous_commit = remote_apply`, for a message whose handler publishes to the
-        /// outbox, or from a message's third receive onward.
+        /// It has no benefit behind a pooler, for bulk handlers, with `synchronous_commit =
+        /// remote_apply`, for a message whose handler publishes to the outbox, or from a message's
+        /// third receive onward.
         ///
         /// If the flush cannot be confirmed, the affected messages have the outcome `unknown`. If
         /// such a message did commit, it is a duplicate on its next delivery, so the outcome hook

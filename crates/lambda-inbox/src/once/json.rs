@@ -9,9 +9,8 @@ use std::fmt;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-const NOT_STORED: &str = "a call's result cannot be stored as JSON of at most 256 KiB (512 bytes \
-                          before schema version 27), so a retry fails unless a check returns it: \
-                          return only the fields that you need";
+const NOT_STORED: &str = "a call's result cannot be stored as JSON of at most 256 KiB, so a retry \
+                          fails unless a check returns it: return only the fields that you need";
 
 const EMPTY_LIST: &str = "a check returned an empty list, which counts as done: return \
                           CallError::not_done if the search found nothing";

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 const CHECK_AFTER_DEFAULT: Duration = Duration::from_secs(120);
 
-const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB (512 bytes before \
-                            schema version 27), so an empty result was stored for later runs";
+const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB, so an empty result was \
+                            stored for later runs";
 
 /// Calls a service that has no idempotency keys, such as a payment or email API, and returns the
 /// call's result. If the consumer has already made the call with this `name` and `id`, this returns

@@ -57,7 +57,7 @@ impl StreamConsumer {
         if lookup.has_waiting_records {
             let is_repeated_batch = was_completed_earlier(&tracked);
             for source in source_names(&batch.records) {
-                self.process_waiting_records(Some(&source), is_repeated_batch, &deadline)
+                self.process_waiting_records(&source, is_repeated_batch, &deadline)
                     .await;
             }
         }
@@ -73,21 +73,12 @@ impl StreamConsumer {
     ) -> Result<SqsBatchResponse, InboxError> {
         let deadline = parking::reserve_time(deadline);
         let waiting = parking::waiting_sources(&self.postgres.database, &deadline).await;
-        let source = match waiting.map_err(|outage| self.outage_error(outage))? {
-            Some(sources) if sources.is_empty() => return Ok(SqsBatchResponse::default()),
-            Some(sources) => self.choose_source(requested, sources)?,
-            None if requested.is_none() => None,
-            None => {
-                let reason = "the tables are too old to reprocess the records of a single \
-                              source; run the migrations";
-                return Err(InboxError::Outage {
-                    consumer: self.settings().consumer.clone(),
-                    source: Outage(reason.to_owned()),
-                });
-            }
-        };
-        self.process_waiting_records(source.as_deref(), false, &deadline)
-            .await;
+        let sources = waiting.map_err(|outage| self.outage_error(outage))?;
+        if !sources.is_empty() {
+            let source = self.choose_source(requested, sources)?;
+            self.process_waiting_records(&source, false, &deadline)
+                .await;
+        }
         Ok(SqsBatchResponse::default())
     }
 
@@ -97,10 +88,10 @@ impl StreamConsumer {
         &self,
         requested: Option<String>,
         mut sources: Vec<String>,
-    ) -> Result<Option<String>, InboxError> {
+    ) -> Result<String, InboxError> {
         let consumer = self.settings().consumer.clone();
         match requested {
-            None if sources.len() <= 1 => Ok(sources.pop()),
+            None if sources.len() == 1 => Ok(sources.remove(0)),
             Some(requested) if System::from_key_source(&requested) != System::Unknown => {
                 if !sources.contains(&requested) {
                     tracing::warn!(
@@ -109,7 +100,7 @@ impl StreamConsumer {
                         "the requested source has no waiting records, but other sources do"
                     );
                 }
-                Ok(Some(requested))
+                Ok(requested)
             }
             None | Some(_) => Err(InboxError::NoSource { consumer, sources }),
         }
@@ -120,7 +111,7 @@ impl StreamConsumer {
     /// retry by an operator). Their results do not affect the response.
     ///
     /// A function may have a different handler for each source, so only the records of `source` are
-    /// processed. It is `None`, meaning all sources, only if the schema is too old to select one.
+    /// processed.
     ///
     /// `is_repeated_batch` means that Lambda redelivered a batch that was already complete, so the
     /// earlier invocation may have crashed while retrying a waiting record. An invocation reserves
@@ -128,7 +119,7 @@ impl StreamConsumer {
     /// retries while any such reservation remains, even if it has expired.
     async fn process_waiting_records(
         &self,
-        source: Option<&str>,
+        source: &str,
         is_repeated_batch: bool,
         deadline: &Deadline,
     ) {

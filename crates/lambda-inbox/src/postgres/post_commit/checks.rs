@@ -17,8 +17,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// How long the check may delay the response.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs the check if it is due, and reports the findings. Errors are ignored, because the check
-/// always fails before schema version 8, and `inboxctl doctor` already reports an outdated schema.
+/// Runs the check if it is due, and reports the findings. Errors are ignored, because no message
+/// depends on the check.
 pub(super) async fn check_deployment(database: &Database, batch: &Batch) {
     if let Some(json) = run_check_if_due(database, batch).await {
         report(batch.settings.consumer.as_str(), &Object::read(&json));

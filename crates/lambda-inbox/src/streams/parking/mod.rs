@@ -153,26 +153,22 @@ async fn hold_back_groups(
     Ok(())
 }
 
-/// Returns the sources that have `stored` or `due` records, or `None` if the schema is older than
-/// version 22 and cannot list them.
+/// Returns the sources that have `stored` or `due` records.
 pub(super) async fn waiting_sources(
     database: &Database,
     deadline: &Deadline,
-) -> Result<Option<Vec<String>>, Outage> {
+) -> Result<Vec<String>, Outage> {
     let rows = query(database, &Parking::Sources, deadline.pre_handler_until()).await?;
-    let source_name = |row: ParkedRow| {
-        let name = String::from_utf8(row.record).ok();
-        name.filter(|name| !name.is_empty())
-    };
-    Ok(rows.into_iter().map(source_name).collect())
+    let source_name = |row: &ParkedRow| String::from_utf8_lossy(&row.record).into_owned();
+    Ok(rows.iter().map(source_name).collect())
 }
 
-/// Reserves and returns the next `stored` or `due` records of one source, or of all sources. The
-/// result is empty if there are none, or if the table cannot be read. `is_repeated_batch` means
-/// that an earlier invocation already completed the current batch (see `Parking::Take`).
+/// Reserves and returns the next `stored` or `due` records of one source. The result is empty if
+/// there are none, or if the table cannot be read. `is_repeated_batch` means that an earlier
+/// invocation already completed the current batch (see `Parking::Take`).
 pub(super) async fn reserve_waiting_records(
     database: &Database,
-    source: Option<&str>,
+    source: &str,
     is_repeated_batch: bool,
     deadline: &Deadline,
 ) -> (Vec<Record>, Vec<ParkingState>) {

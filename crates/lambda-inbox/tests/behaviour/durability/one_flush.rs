@@ -407,30 +407,6 @@ async fn one_flush_takes_no_more_round_trips() {
     }
 }
 
-/// Tables before version 9 lack the function. Their trigger makes each COMMIT wait for the disk.
-#[tokio::test]
-async fn duplicates_are_found_on_tables_that_cannot_flush() {
-    let world = World::new().await;
-    run(
-        &world,
-        include_str!("../../../../lambda-inbox-store/migrations/0006_one_shape.sql"),
-    )
-    .await;
-    run(&world, "DROP FUNCTION lambda_inbox.flush()").await;
-    let service = world
-        .inbox()
-        .one_flush(true)
-        .build()
-        .unwrap()
-        .handler(one_effect);
-    for outcome in [Processed, Duplicate] {
-        let answer = world
-            .deliver(&service, MINUTE, batch(&["m-1", "m-2"]))
-            .await;
-        assert_eq!((answer, world.outcomes()), (Ok(vec![]), vec![outcome; 2]));
-    }
-}
-
 #[tokio::test]
 async fn a_message_that_is_acknowledged_first_outlives_a_power_cut() {
     let Some(server) = Server::start().await else {

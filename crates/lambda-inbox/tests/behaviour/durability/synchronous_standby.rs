@@ -143,26 +143,14 @@ async fn duplicates_and_parked_records_wait_for_the_standby_with_every_kind_of_h
         "ALTER TABLE effect ADD CHECK (message_id NOT LIKE 'bad%')",
     )
     .await;
-    let old = World::on(TestDatabase::create_on(&cluster.options()).await.unwrap()).await;
-    sql(
-        &old,
-        include_str!("../../../../lambda-inbox-store/migrations/0006_one_shape.sql"),
-    )
-    .await;
-    sql(&old, "DROP FUNCTION lambda_inbox.flush()").await;
     let inbox = |setup| match setup {
         "time-ordered" => world.inbox().layout(Layout::TimeOrdered),
         "one flush" => world.inbox().one_flush(true),
         "pooled" => world.inbox_on(Connector::from(world.database.options()).pooled()),
-        "old tables" => old.inbox_on(
-            old.database
-                .options()
-                .options([("synchronous_commit", "on")]),
-        ),
         _ => world.inbox(),
     };
     let mut cases = vec![("parked", Source::Kinesis.event(&items("no-json!")))];
-    for setup in ["keyed", "time-ordered", "one flush", "pooled", "old tables"] {
+    for setup in ["keyed", "time-ordered", "one flush", "pooled"] {
         cases.extend([(setup, batch(&["m"])), (setup, batch(&["m-1", "m-2"]))]);
     }
     let askers = Askers::new();

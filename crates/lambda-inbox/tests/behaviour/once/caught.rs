@@ -57,7 +57,7 @@ async fn a_call_that_cannot_be_recorded_retries_the_message() {
     world.sql("DROP FUNCTION lambda_inbox.begin_call").await;
     let (outcome, reason) = world.run(catch_and_return(Ok(()))).await;
     assert!(
-        outcome == Failed && reason.contains("run the migrations"),
+        outcome == Failed && reason.contains("refused to record the call"),
         "{reason}"
     );
 }

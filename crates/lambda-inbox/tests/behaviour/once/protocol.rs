@@ -235,11 +235,6 @@ async fn once_fails_before_the_call_where_it_cannot_keep_its_promise() {
     fails_with(&single, " ", "an ID of 1 to 512 bytes").await;
     fails_with(&single, "00000000-0000-0000-0000-000000000000", "all-zero").await;
     assert_eq!(world.calls().await, "");
-
-    world
-        .sql("DROP FUNCTION lambda_inbox.begin_call, lambda_inbox.end_call")
-        .await;
-    fails_with(&single, "a", "run the migrations").await;
 }
 
 #[tokio::test]

@@ -267,7 +267,7 @@ async fn a_backup_from_before_the_upgrade_keeps_the_ids_and_a_clone_gets_its_own
 
 #[tokio::test]
 async fn an_upgrade_keeps_the_ids_until_the_consumer_chooses_lasting_ones() {
-    let (world, next) = (World::unmigrated(of_version_10().await), World::new().await);
+    let (world, next) = (World::on(of_version_10().await).await, World::new().await);
     let order = order(10);
     let by_default = || world.inbox().key(JsonPointer::new("/id").scope("shop"));
     let first = sell(&world, by_default(), order.clone()).await;
@@ -297,23 +297,6 @@ async fn an_upgrade_keeps_the_ids_until_the_consumer_chooses_lasting_ones() {
     assert_eq!(book(&next, first).await, Processed);
 
     run(&world, RESTORE).await;
-    let service = shop(&world, Lasting).build().unwrap().handler(invoice);
-    world
-        .deliver(&service, MINUTE, event([order.to_value()]))
-        .await
-        .unwrap();
-    let too_early = world.reports().remove(0);
-    assert_eq!(too_early.outcome, Failed);
-    assert!(
-        too_early
-            .reason
-            .unwrap()
-            .contains("run the migrate function")
-    );
-
-    migrate(&mut world.admin().await, &Schema::default())
-        .await
-        .unwrap();
     assert_eq!(
         book(&next, sell(&world, by_default(), order.clone()).await).await,
         Duplicate

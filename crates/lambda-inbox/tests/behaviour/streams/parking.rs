@@ -7,7 +7,7 @@ use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};
 use lambda_inbox::{BulkError, HandlerError, InboxBuilder, InboxService, Message, Outcome};
 use lambda_inbox_store::Schema;
-use lambda_inbox_store::inspect::{ParkedFilter, ParkedRecord, drop_parked, parked, retry_parked};
+use lambda_inbox_store::inspect::{Change, ParkedFilter, ParkedRecord, change_parked, parked};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::source::{Item, Mapping, Source};
 use serde_json::{Value, json};
@@ -129,10 +129,12 @@ pub(crate) async fn statuses(world: &World) -> Vec<(String, u32)> {
 
 pub(crate) async fn run_again(world: &World, service: &InboxService) -> Answer {
     let mut admin = world.shared().await;
-    retry_parked(
+    change_parked(
         &mut admin,
         &Schema::default(),
+        Change::Retry,
         ParkedFilter::default(),
+        None,
         MINUTE,
     )
     .await
@@ -330,12 +332,10 @@ async fn another_body_under_the_same_id_is_parked_and_not_skipped() {
         ids: &ids,
         ..ParkedFilter::default()
     };
-    assert_eq!(
-        drop_parked(&mut world.admin().await, &Schema::default(), which, MINUTE)
-            .await
-            .unwrap(),
-        1
-    );
+    let mut admin = world.admin().await;
+    let schema = Schema::default();
+    let dropped = change_parked(&mut admin, &schema, Change::Drop, which, None, MINUTE).await;
+    assert_eq!(dropped.unwrap().count, 1);
     assert_eq!(statuses(&world).await, []);
 }
 

@@ -143,24 +143,6 @@ async fn a_statement_follows_each_story() {
 }
 
 #[tokio::test]
-async fn on_old_tables_stored_records_still_run_but_not_for_a_named_source() {
-    let world = world().await;
-    sql(&world, FAULTS).await;
-    sql(
-        &world,
-        "DROP FUNCTION lambda_inbox.take_from, lambda_inbox.waiting_sources",
-    )
-    .await;
-    let steps = json!([
-        {"break": "."}, {"deliver": "a1 b1", "fails": 2}, {"break": "b1"},
-        {"wake": "activemq:refunds", "refused": "run the migrations"},
-        {"wake": null}, {"expect": {"booked": "a1", "stored": "b1"}},
-        {"mend": true}, {"seconds_pass": 60}, {"deliver": "c1"}, {"expect": {"booked": "a1 b1 c1"}},
-    ]);
-    tell(&json!({"source": "activemq", "steps": steps}), 0, &world).await;
-}
-
-#[tokio::test]
 async fn the_records_of_one_source_are_found_without_reading_those_of_another() {
     let world = world().await;
     let rows = "INSERT INTO lambda_inbox.inbox_parked (id, consumer, status, source, group_id, reason, failures, record) \

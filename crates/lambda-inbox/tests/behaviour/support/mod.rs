@@ -30,7 +30,7 @@ use tower::{Service, ServiceExt};
 const QUIET_WITHIN: Duration = Duration::from_secs(2);
 
 /// The deferred constraint lets a handler fail at COMMIT alone.
-const EFFECT_TABLE: &str = "CREATE TABLE effect (message_id text NOT NULL, body text, \
+pub(crate) const EFFECT_TABLE: &str = "CREATE TABLE effect (message_id text NOT NULL, body text, \
                             CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
 
 /// The open transactions in the database `$1`. `TestDatabase::open_transactions` would connect anew after each response.
