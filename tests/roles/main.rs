@@ -8,7 +8,7 @@ mod inspect;
 use database::{CONSUMER, Database, POOLED, PRUNE};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::{HandlerError, Inbox, InboxEvent, Message, tables::migrate};
-use lambda_inbox_store::outbox::{Search, SendStatus, StatusUpdate, due, note};
+use lambda_inbox_store::outbox::{Search, SendResult, due, note};
 use lambda_inbox_store::{Duty, Pruner, Retention, Role, Schema, Table, grant};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
 use lambda_inbox_testkit::event::{Record, event};
@@ -132,13 +132,10 @@ async fn the_consumer_can_publish_and_both_can_send() {
         let due = due(&mut connection, &Table::default(), Search::default(), limit)
             .await
             .unwrap();
-        assert_eq!(due.rows.len(), 1, "{role}");
-        let sent = StatusUpdate {
-            id: id.to_string(),
-            fate: SendStatus::Sent,
-            refusals: 0,
-            error: None,
-        };
+        let messages = due.groups.concat();
+        assert_eq!(messages.len(), 1, "{role}");
+        assert_eq!(messages[0].id, id.to_string());
+        let sent = (&messages[0], SendResult::Sent);
         note(&mut connection, &Schema::default(), &[sent])
             .await
             .unwrap();

@@ -2,37 +2,39 @@
 //!
 //! A sender holds its row locks until it has recorded the results. So two senders never hold the
 //! same row, and a sender that crashes leaves nothing to clean up.
+//!
+//! The SQL function `lock_unsent`, which the Node and Python packages also call, reads the messages.
+//! The search for their ids is in this file, because the SQL function `find_unsent` needs a round
+//! trip for each destination, and cannot skip the messages that have failed recently.
 
-use super::{FORCE_INDEX_SCAN, OutboxRow};
+use super::{DueMessage, FORCE_INDEX_SCAN};
 use crate::schema::{Profile, Schema, Table};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::template::Template;
-use sqlx::postgres::PgRow;
+use serde::Deserialize;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
 
 /// One query considers at most this many ordered (FIFO) groups, and this many unordered rows.
 const ROWS_MAX: usize = 100;
 
-/// The maximum number of rows that one query returns for each group.
-const GROUP_ROWS_MAX: usize = 10;
-
-/// A query stops adding rows once their bodies reach this total size, so that the result fits in a
-/// small function's memory.
-const BYTES_MAX: usize = 16 * 1024 * 1024;
+/// How long a search may continue after the time for sending is over.
+const SEARCH_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A message group: its destination and its name.
 pub type Group = (String, String);
 
 /// The messages to send now. They stay locked until the open transaction ends.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
 pub struct Due {
-    /// The messages. Those of the same group are adjacent and in order.
-    pub rows: Vec<OutboxRow>,
+    /// Lists of messages, each of which must be sent in order and only up to its first failure. An
+    /// unordered message has a list of its own.
+    pub groups: Vec<Vec<DueMessage>>,
     /// Whether the same search may find more messages after these are sent.
     pub has_more: bool,
     /// The last group that the search considered, if more groups may follow it.
+    #[serde(skip)]
     pub last: Option<Group>,
 }
 
@@ -54,9 +56,8 @@ pub struct Search<'a> {
 
 /// Opens a transaction, and locks and returns the messages to send, in one round trip.
 ///
-/// End the transaction with [`note`](super::note()), or close the connection. `timeout` applies to
-/// each statement and to idle time in the transaction, except behind a pooler, where the role's
-/// timeouts apply.
+/// End the transaction with [`note`](super::note()), or close the connection. `time_left` is the time
+/// for sending. The server ends the transaction if it is idle for ten seconds longer than that.
 ///
 /// # Errors
 /// The database error if the query fails, after which the connection must be closed.
@@ -64,15 +65,15 @@ pub async fn due(
     connection: &mut PgConnection,
     table: &Table,
     search: Search<'_>,
-    timeout: Duration,
+    time_left: Duration,
 ) -> sqlx::Result<Due> {
     const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
     let begin = match table.profile {
         // A handler may have switched the session to another role.
         Profile::Direct => format!(
-            "RESET SESSION AUTHORIZATION; RESET ROLE; {BEGIN}; SET LOCAL statement_timeout = {limit}; \
-             SET LOCAL idle_in_transaction_session_timeout = {limit}; {FORCE_INDEX_SCAN}",
-            limit = milliseconds(timeout)
+            "RESET SESSION AUTHORIZATION; RESET ROLE; {BEGIN}; SET LOCAL statement_timeout = {}; \
+             {FORCE_INDEX_SCAN}",
+            milliseconds(time_left + SEARCH_GRACE_PERIOD)
         ),
         // A search by id usually runs on a consumer's reused connection, where a SET would make RDS
         // Proxy pin the session. So the planner settings are omitted, and until the next ANALYZE
@@ -81,37 +82,26 @@ pub async fn due(
         Profile::Pooled if search.only.is_some() => BEGIN.to_owned(),
         Profile::Pooled => format!("{BEGIN}; {FORCE_INDEX_SCAN}"),
     };
-    let sql = format!("{begin}; {}", due_rows_sql(&table.schema, search));
-    let result_rows = sqlx::raw_sql(AssertSqlSafe(sql))
+    let sql = format!("{begin}; {}", due_sql(&table.schema, search, time_left));
+    let rows = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_all(connection)
         .await?;
-    let mut last = None;
-    let mut rows = Vec::new();
-    for row in &result_rows {
-        let destination: Option<String> = row.try_get("last_destination")?;
-        last = destination.zip(row.try_get("last_group")?);
-        if row.try_get::<Option<&str>, _>("id")?.is_some() {
-            rows.push(parse_row(row)?);
-        }
-    }
-    let bytes: usize = rows.iter().map(|row| row.body.len()).sum();
-    let has_full_group = rows
-        .chunk_by(OutboxRow::goes_before)
-        .any(|group| group.len() >= GROUP_ROWS_MAX);
-    Ok(Due {
-        has_more: rows.len() >= ROWS_MAX || bytes >= BYTES_MAX || has_full_group,
-        rows,
-        last,
-    })
+    let row = rows.first().ok_or(sqlx::Error::RowNotFound)?;
+    let mut due: Due = serde_json::from_str(row.try_get("due")?)
+        .map_err(|error| sqlx::Error::Decode(error.into()))?;
+    let last_destination: Option<String> = row.try_get("last_destination")?;
+    due.last = last_destination.zip(row.try_get("last_group")?);
+    due.has_more |= due.groups.len() >= ROWS_MAX;
+    Ok(due)
 }
 
-/// Returns the query that locks and reads the due rows.
+/// Returns the query that finds and locks the due rows, and passes them to `lock_unsent`.
 ///
 /// In an ordered group, the query locks only the first unsent row, and the sender that holds this
 /// lock may send the group's later rows too. Other rows are locked individually. A row that another
 /// sender has just sent is excluded, because Postgres rechecks the conditions after acquiring the
 /// lock.
-fn due_rows_sql(schema: &Schema, search: Search<'_>) -> String {
+fn due_sql(schema: &Schema, search: Search<'_>, time_left: Duration) -> String {
     let outbox = schema.table("outbox");
     let (destination, group) = search.after.cloned().unwrap_or_default();
     let arguments = Arguments::default()
@@ -133,34 +123,20 @@ fn due_rows_sql(schema: &Schema, search: Search<'_>) -> String {
         ),
         Some(_) => (first_for_each_id_sql(&outbox), String::new()),
     };
-    let columns = "n.id::text, n.destination, n.group_id, n.position, n.body, n.attributes::text, n.delay_seconds, \
-         n.trace, n.refusals";
-    let followers_max = GROUP_ROWS_MAX - 1;
+    let schema = schema.quoted();
+    let time_left_ms = milliseconds(time_left);
     let sql = format!(
         "WITH RECURSIVE first (id, destination, group_id, step) AS ({first_rows_sql}), \
          head AS MATERIALIZED ((\
            SELECT locked.* FROM first CROSS JOIN LATERAL (\
-             SELECT {HEAD_COLUMNS} FROM {outbox} AS o WHERE o.id = first.id AND {due_condition} FOR UPDATE SKIP LOCKED) AS locked \
-           WHERE first.destination <> ALL (?2::text[]) LIMIT {ROWS_MAX}) {unordered_sql}), \
-         found AS (\
-           SELECT head.due_at, head.id AS head_id, next.*, sum(octet_length(next.body)) OVER (\
-             ORDER BY head.due_at, head.id, next.position) AS bytes \
-           FROM head CROSS JOIN LATERAL (\
-             SELECT {columns} FROM {outbox} AS n WHERE n.id = head.id \
-             UNION ALL (\
-             SELECT {columns} FROM {outbox} AS n WHERE n.destination = head.destination \
-               AND n.group_id = head.group_id AND n.position > head.position AND n.done_at IS NULL \
-             ORDER BY n.position LIMIT {followers_max})) AS next) \
-         SELECT * FROM (\
-           SELECT max(destination) AS last_destination, max(group_id) AS last_group FROM first WHERE step = {ROWS_MAX}) AS last \
-         LEFT JOIN found ON bytes - octet_length(body) < {BYTES_MAX} \
-         ORDER BY due_at, head_id, position"
+             SELECT o.id, o.due_at FROM {outbox} AS o WHERE o.id = first.id AND {due_condition} FOR UPDATE SKIP LOCKED) AS locked \
+           WHERE first.destination <> ALL (?2::text[]) LIMIT {ROWS_MAX}) {unordered_sql}) \
+         SELECT max(destination) AS last_destination, max(group_id) AS last_group, {schema}.lock_unsent(\
+           ARRAY(SELECT id FROM head ORDER BY due_at, id), '{{}}', '{time_left_ms} ms') AS due \
+         FROM first WHERE step = {ROWS_MAX}"
     );
     Template(sql).render(&arguments)
 }
-
-/// The columns that the query needs from each row that it locks.
-const HEAD_COLUMNS: &str = "o.id, o.destination, o.group_id, o.position, o.due_at";
 
 /// Returns a recursive query for the first unsent row of each group. It skips through the index
 /// from one group to the next, however long the groups are.
@@ -206,22 +182,8 @@ fn lock_unordered_sql(outbox: &str, due_condition: &str) -> String {
              SELECT o.destination FROM {waiting_rows_sql} AND o.destination > known.destination ORDER BY o.destination LIMIT 1) AS next) \
          SELECT locked.* FROM (SELECT * FROM known WHERE destination <> ALL (?2::text[]) ORDER BY random()) AS turn \
          CROSS JOIN LATERAL (\
-           SELECT {HEAD_COLUMNS} FROM {waiting_rows_sql} AND o.destination = ANY (ARRAY[turn.destination]) AND {due_condition} \
+           SELECT o.id, o.due_at FROM {waiting_rows_sql} AND o.destination = ANY (ARRAY[turn.destination]) AND {due_condition} \
            ORDER BY o.destination, o.due_at LIMIT {ROWS_MAX} FOR UPDATE SKIP LOCKED) AS locked \
          LIMIT {ROWS_MAX}"
     )
-}
-
-fn parse_row(row: &PgRow) -> sqlx::Result<OutboxRow> {
-    Ok(OutboxRow {
-        id: row.try_get("id")?,
-        destination: row.try_get("destination")?,
-        group_id: row.try_get("group_id")?,
-        is_ordered: row.try_get::<Option<i64>, _>("position")?.is_some(),
-        body: row.try_get("body")?,
-        attributes: row.try_get("attributes")?,
-        delay_seconds: row.try_get("delay_seconds")?,
-        trace: row.try_get("trace")?,
-        refusals: row.try_get("refusals")?,
-    })
 }

@@ -3,13 +3,15 @@
 
 mod decide;
 mod due;
+mod message;
 mod note;
 mod publish;
 mod waiting;
 
 pub use decide::{Decision, decide};
 pub use due::{Due, Group, Search, due};
-pub use note::{SendStatus, StatusUpdate, note};
+pub use message::{Attribute, DueMessage};
+pub use note::{SendResult, note};
 pub use publish::{publish, publish_again, publish_lasting};
 pub use waiting::{Backlog, Found, Unsent, backlog, find_unsent, unsent};
 pub(crate) use waiting::{oldest_published_at_sql, unsent_with_limits};
@@ -47,16 +49,4 @@ pub struct OutboxRow {
     pub delay_seconds: i32,
     /// The X-Ray trace header.
     pub trace: Option<String>,
-    /// The number of times that the destination has rejected the message.
-    pub refusals: i32,
-}
-
-impl OutboxRow {
-    /// Returns whether this message must be sent before `next`, because both are in the same
-    /// ordered group. This assumes that `next` is the later message, and does not compare
-    /// positions.
-    pub fn goes_before(&self, next: &Self) -> bool {
-        self.is_ordered
-            && (&self.destination, &self.group_id) == (&next.destination, &next.group_id)
-    }
 }

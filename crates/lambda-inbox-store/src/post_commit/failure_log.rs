@@ -50,8 +50,8 @@ impl Connection {
         failed: &[FailedMessage],
         until: Instant,
     ) -> (Option<Self>, Result<(), FailureLogError>) {
-        let insert = insert_sql(&self.table().schema, consumer, failed);
-        let (connection, rows) = self.run_in_own_transaction(insert, until).await;
+        let sql = log_failures_sql(&self.table().schema, consumer, failed);
+        let (connection, rows) = self.run_in_own_transaction(sql, until).await;
         (connection, rows.map(drop))
     }
 
@@ -94,14 +94,6 @@ impl Connection {
     }
 }
 
-impl FailureLogError {
-    /// Returns whether the error is `undefined_function`, which means that the schema is too old
-    /// for the statement.
-    pub(crate) fn is_undefined_function(&self) -> bool {
-        matches!(self, Self::Refused(error) if sqlstate(error).as_deref() == Some("42883"))
-    }
-}
-
 const RESET_ROLE: &str = "RESET SESSION AUTHORIZATION; RESET ROLE";
 
 /// How long to keep waiting after the deadline, so that the server's own timeout error can arrive
@@ -118,7 +110,7 @@ fn local_settings_sql(until: Instant) -> String {
     )
 }
 
-fn insert_sql(schema: &Schema, consumer: &Consumer, failed: &[FailedMessage]) -> String {
+fn log_failures_sql(schema: &Schema, consumer: &Consumer, failed: &[FailedMessage]) -> String {
     let keys = || failed.iter().map(|row| row.key.as_ref());
     let errors: Vec<String> = failed
         .iter()
@@ -126,18 +118,17 @@ fn insert_sql(schema: &Schema, consumer: &Consumer, failed: &[FailedMessage]) ->
         .collect();
     let arguments = Arguments::default()
         .text(Some(consumer.as_str()))
-        .texts(keys().map(|key| key.map(Key::source)))
-        .texts(keys().map(|key| key.map(Key::id)))
-        .texts(failed.iter().map(|row| row.transport_message_id.as_deref()))
+        .utf8_texts(keys().map(|key| key.map(Key::source)))
+        .utf8_texts(keys().map(|key| key.map(Key::id)))
+        .utf8_texts(failed.iter().map(|row| row.transport_message_id.as_deref()))
         .texts(failed.iter().map(|row| Some(row.outcome)))
         .texts(failed.iter().map(|row| row.sqlstate.as_deref()))
-        .texts(errors.iter().map(|error| Some(error.as_str())))
+        .utf8_texts(errors.iter().map(|error| Some(error.as_str())))
         .numbers(failed.iter().map(|row| Some(i64::from(row.receive_count))));
     let sql = format!(
-        "INSERT INTO {}.inbox_failure (consumer, source, message_id, transport_message_id, outcome, \
-           sqlstate, error, receive_count) \
-         SELECT ?1, r.* FROM unnest(?2::text[], ?3::text[], ?4::text[], ?5::text[], ?6::text[], \
-           ?7::text[], ?8::int4[]) AS r",
+        "SELECT {}.log_failure(?1, source, message_id, delivery, outcome, state, error, receive_count) \
+         FROM unnest(?2::bytea[], ?3::bytea[], ?4::bytea[], ?5::text[], ?6::text[], ?7::bytea[], ?8::int4[]) \
+           AS failure (source, message_id, delivery, outcome, state, error, receive_count)",
         schema.quoted()
     );
     Template(sql).render(&arguments)

@@ -84,6 +84,16 @@ impl Arguments {
         self.push(Some(string_to_array_sql(&list) + "::bytea[]"))
     }
 
+    /// Like [`texts`](Self::texts), but as a `bytea[]` of UTF-8, for text with characters that the
+    /// database's encoding may lack.
+    pub(crate) fn utf8_texts<'a>(self, values: impl Iterator<Item = Option<&'a str>>) -> Self {
+        self.array(values, |sql, value| {
+            // The string literal and the array literal each remove half of the backslashes.
+            sql.push_str(r"\\\\x");
+            push_hex(sql, value.as_bytes());
+        })
+    }
+
     fn array<T>(
         self,
         values: impl Iterator<Item = Option<T>>,

@@ -5,22 +5,12 @@
 //! ids.
 
 use super::pages::Pages;
-use super::send::{ENTRIES_MAX, SendResult, send};
-use lambda_inbox_store::outbox::{
-    OutboxRow, Search, SendStatus, StatusUpdate, due, find_unsent, note,
-};
+use super::send::{ENTRIES_MAX, send};
+use lambda_inbox_store::outbox::{DueMessage, Search, SendResult, due, find_unsent, note};
 use lambda_inbox_store::{Schema, Table};
 use sqlx::PgConnection;
 use std::collections::{HashMap, VecDeque};
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// A message is parked (set aside for an operator) once its destination has rejected it this many
-/// times.
-const REFUSALS_MAX: i32 = 5;
-
-/// How long the transaction may continue after the deadline, in order to record the results.
-const COMMIT_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The result of a relay run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -32,6 +22,24 @@ pub struct Relayed {
     pub failed: u64,
     /// Messages that were rejected too many times, and need an operator's attention.
     pub parked: u64,
+}
+
+impl Relayed {
+    fn count_and_log(&mut self, message: &DueMessage, result: &SendResult, is_parked: bool) {
+        let id = message.id.as_str();
+        let destination = message.destination.as_str();
+        match result.error() {
+            None => self.sent += 1,
+            Some(error) if is_parked => {
+                self.parked += 1;
+                tracing::error!(id, destination, error, "outbox message parked");
+            }
+            Some(error) => {
+                self.failed += 1;
+                tracing::warn!(id, destination, error, "outbox message not sent");
+            }
+        }
+    }
 }
 
 /// Sends all due messages in the outbox, and stops sending at `until` at the latest. Recording the
@@ -120,17 +128,13 @@ pub(crate) async fn send_all(
             after: Some(&page.after),
             ..search
         };
-        let due = due(connection, table, search, time_left + COMMIT_GRACE_PERIOD).await?;
-        let updates = send_in_order(&due.rows, latest_start, until).await;
-        note(connection, &table.schema, &updates).await?;
-        for update in &updates {
-            match update.fate {
-                SendStatus::Sent => relayed.sent += 1,
-                SendStatus::Waits => relayed.failed += 1,
-                SendStatus::Parked => relayed.parked += 1,
-            }
+        let due = due(connection, table, search, time_left).await?;
+        let attempts = send_in_order(&due.groups, latest_start, until).await;
+        let parked_ids = note(connection, &table.schema, &attempts).await?;
+        for (message, result) in &attempts {
+            relayed.count_and_log(message, result, parked_ids.contains(&message.id));
         }
-        excluded.extend(unreachable_destinations(&due.rows, &updates));
+        excluded.extend(unreachable_destinations(&attempts));
         pages.add_successors(page, due);
     }
     Ok(relayed)
@@ -139,19 +143,15 @@ pub(crate) async fn send_all(
 /// Returns the destinations that appear to be unreachable: none of their messages were sent, and
 /// more of them failed than fit into one request. Rejections are not counted, because they point to
 /// a problem with the message rather than the destination.
-fn unreachable_destinations(rows: &[OutboxRow], updates: &[StatusUpdate]) -> Vec<String> {
-    let by_id: HashMap<&str, &StatusUpdate> = updates
-        .iter()
-        .map(|update| (update.id.as_str(), update))
-        .collect();
+fn unreachable_destinations(attempts: &[(&DueMessage, SendResult)]) -> Vec<String> {
     let mut counts: HashMap<&str, (usize, usize)> = HashMap::new();
-    for row in rows {
-        let Some(update) = by_id.get(row.id.as_str()) else {
-            continue;
-        };
-        let (sent, failed) = counts.entry(&row.destination).or_default();
-        *sent += usize::from(update.fate == SendStatus::Sent);
-        *failed += usize::from(update.fate == SendStatus::Waits && update.refusals == row.refusals);
+    for (message, result) in attempts {
+        let (sent, failed) = counts.entry(&message.destination).or_default();
+        match result {
+            SendResult::Sent => *sent += 1,
+            SendResult::Failed(_) => *failed += 1,
+            SendResult::Refused(_) => {}
+        }
     }
     counts.retain(|_, (sent, failed)| *sent == 0 && *failed > ENTRIES_MAX);
     counts.into_keys().map(str::to_owned).collect()
@@ -163,14 +163,14 @@ fn unreachable_destinations(rows: &[OutboxRow], updates: &[StatusUpdate]) -> Vec
 /// A request never contains two rows of the same FIFO group, because SQS could reject the first and
 /// accept the second, which would break their order.
 async fn send_in_order(
-    rows: &[OutboxRow],
+    groups: &[Vec<DueMessage>],
     latest_start: Instant,
     until: Instant,
-) -> Vec<StatusUpdate> {
-    let mut groups: Vec<&[OutboxRow]> = rows.chunk_by(OutboxRow::goes_before).collect();
-    let mut updates = Vec::with_capacity(rows.len());
+) -> Vec<(&DueMessage, SendResult)> {
+    let mut groups: Vec<&[DueMessage]> = groups.iter().map(Vec::as_slice).collect();
+    let mut attempts = Vec::new();
     while !groups.is_empty() && Instant::now() < latest_start {
-        let first_rows: Vec<&OutboxRow> = groups.iter().filter_map(|group| group.first()).collect();
+        let first_rows: Vec<&DueMessage> = groups.iter().filter_map(|group| group.first()).collect();
         let results = send(&first_rows, until).await;
         let remaining = groups.iter().zip(&results);
         let remaining = remaining.filter_map(|(group, result)| match result {
@@ -178,43 +178,9 @@ async fn send_in_order(
             SendResult::Refused(_) | SendResult::Failed(_) => None,
         });
         groups = remaining.collect();
-        let attempts = first_rows.into_iter().zip(results);
-        updates.extend(attempts.map(|(row, result)| status_after_attempt(row, result)));
+        attempts.extend(first_rows.into_iter().zip(results));
     }
-    updates
-}
-
-/// Decides whether a row is marked as sent, retried or parked, and logs the error if it was not
-/// sent.
-fn status_after_attempt(row: &OutboxRow, result: SendResult) -> StatusUpdate {
-    let id = row.id.as_str();
-    let destination = row.destination.as_str();
-    let (status, refusals, error) = match result {
-        SendResult::Sent => (SendStatus::Sent, row.refusals, None),
-        SendResult::Failed(error) => (SendStatus::Waits, row.refusals, Some(error)),
-        SendResult::Refused(error) => {
-            let refusals = row.refusals + 1;
-            let status = match refusals < REFUSALS_MAX {
-                true => SendStatus::Waits,
-                false => SendStatus::Parked,
-            };
-            (status, refusals, Some(error))
-        }
-    };
-    if let Some(error) = &error {
-        match status {
-            SendStatus::Parked => tracing::error!(id, destination, error, "outbox message parked"),
-            SendStatus::Sent | SendStatus::Waits => {
-                tracing::warn!(id, destination, error, "outbox message not sent");
-            }
-        }
-    }
-    StatusUpdate {
-        id: row.id.clone(),
-        fate: status,
-        refusals,
-        error,
-    }
+    attempts
 }
 
 /// The error that is returned if the relay cannot read the outbox or record its results.
@@ -233,19 +199,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn no_row_is_tried_once_the_time_to_begin_is_over() {
-        let rows = [OutboxRow {
-            id: "1".to_owned(),
+        let groups = [vec![DueMessage {
             // This destination is rejected without sending a request.
             destination: "no ARN".to_owned(),
-            group_id: None,
-            is_ordered: false,
-            body: "tea".to_owned(),
-            attributes: "{}".to_owned(),
-            delay_seconds: 0,
-            trace: None,
-            refusals: 0,
-        }];
-        let (now, later) = (Instant::now(), Instant::now() + COMMIT_GRACE_PERIOD);
-        assert_eq!(send_in_order(&rows, now, later).await, []);
+            ..DueMessage::default()
+        }]];
+        let now = Instant::now();
+        let later = now + std::time::Duration::from_secs(10);
+        assert_eq!(send_in_order(&groups, now, later).await, []);
     }
 }

@@ -1,4 +1,4 @@
-//! The task-local context that tells [`publish`](super::publish) which handler is calling it, and
+//! The task-local context that tells [`publish`](super::publish()) which handler is calling it, and
 //! for which message.
 
 use super::dated::Cause;

@@ -4,7 +4,6 @@
 #[cfg(feature = "sns")]
 mod topic;
 
-use super::{OUTBOX_ID_ATTRIBUTE, estimated_size};
 use crate::address::Address;
 use crate::sqs::{Queue, SQS_UNREACHABLE, text};
 use aws_sdk_sqs::error::{BuildError, ProvideErrorMetadata, SdkError};
@@ -15,8 +14,7 @@ use aws_sdk_sqs::types::{
 use futures_util::{FutureExt, StreamExt, stream};
 pub(super) use lambda_inbox_connect::facts::ENTRIES_MAX;
 use lambda_inbox_connect::facts::MESSAGE_BYTES_LIMIT_MIN;
-use lambda_inbox_store::outbox::OutboxRow;
-use serde_json::{Map, Value};
+use lambda_inbox_store::outbox::{DueMessage, SendResult};
 use std::collections::BTreeMap;
 use std::error::Error;
 use tokio::time::{Instant, timeout_at};
@@ -24,20 +22,10 @@ use tokio::time::{Instant, timeout_at};
 /// The maximum number of concurrent requests.
 const REQUESTS_MAX: usize = 8;
 
-/// The result of an attempt to send one message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum SendResult {
-    Sent,
-    /// The destination rejected this particular message, so a retry will probably fail too.
-    Refused(String),
-    /// The failure was caused by the destination, the service or the network.
-    Failed(String),
-}
-
 /// Sends the rows, and returns one result for each, in the same order. A row whose response has not
 /// arrived by `until` counts as failed.
-pub(super) async fn send(rows: &[&OutboxRow], until: Instant) -> Vec<SendResult> {
-    let mut by_destination: BTreeMap<&str, Vec<(usize, &OutboxRow)>> = BTreeMap::new();
+pub(super) async fn send(rows: &[&DueMessage], until: Instant) -> Vec<SendResult> {
+    let mut by_destination: BTreeMap<&str, Vec<(usize, &DueMessage)>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
         by_destination
             .entry(&row.destination)
@@ -52,7 +40,7 @@ pub(super) async fn send(rows: &[&OutboxRow], until: Instant) -> Vec<SendResult>
         while !rest.is_empty() {
             let (chunk, after_chunk) = rest.split_at(rows_in_next_request(rest, bytes_max));
             rest = after_chunk;
-            let (indices, rows): (Vec<usize>, Vec<&OutboxRow>) = chunk.iter().copied().unzip();
+            let (indices, rows): (Vec<usize>, Vec<&DueMessage>) = chunk.iter().copied().unzip();
             let address = address.clone();
             let request = async move {
                 let results = match address {
@@ -83,8 +71,8 @@ pub(super) async fn send(rows: &[&OutboxRow], until: Instant) -> Vec<SendResult>
 
 /// Adds a hint about the size limit if a large message was rejected. Each queue and topic has its
 /// own limit, and AWS has no specific error code for exceeding it.
-fn with_size_advice(result: SendResult, row: &OutboxRow) -> SendResult {
-    let size = estimated_size(&row.body, &row.attributes);
+fn with_size_advice(result: SendResult, row: &DueMessage) -> SendResult {
+    let size = row.size;
     match &result {
         SendResult::Refused(reason) if size > MESSAGE_BYTES_LIMIT_MIN => {
             SendResult::Refused(format!(
@@ -96,16 +84,16 @@ fn with_size_advice(result: SendResult, row: &OutboxRow) -> SendResult {
 }
 
 /// Returns the same result for each row.
-fn same_result_for_all(rows: &[&OutboxRow], result: &SendResult) -> Vec<SendResult> {
+fn same_result_for_all(rows: &[&DueMessage], result: &SendResult) -> Vec<SendResult> {
     vec![result.clone(); rows.len()]
 }
 
 /// Returns how many rows from the start of `rows` fit into one request. The first row is always
 /// included, whatever its size.
-fn rows_in_next_request(rows: &[(usize, &OutboxRow)], bytes_max: usize) -> usize {
+fn rows_in_next_request(rows: &[(usize, &DueMessage)], bytes_max: usize) -> usize {
     let mut bytes = 0;
     let fits = rows.iter().take(ENTRIES_MAX).take_while(|(_, row)| {
-        bytes += estimated_size(&row.body, &row.attributes);
+        bytes += row.size;
         bytes <= bytes_max
     });
     fits.count().max(1)
@@ -113,7 +101,7 @@ fn rows_in_next_request(rows: &[(usize, &OutboxRow)], bytes_max: usize) -> usize
 
 /// Sends the rows to one destination in a single request. If the request is rejected as a whole,
 /// each row is sent again separately.
-async fn send_request(address: &Address, rows: &[&OutboxRow]) -> Vec<SendResult> {
+async fn send_request(address: &Address, rows: &[&DueMessage]) -> Vec<SendResult> {
     let results = match address.is_queue {
         true => send_to_queue(address, rows).await,
         #[cfg(feature = "sns")]
@@ -141,27 +129,23 @@ async fn send_request(address: &Address, rows: &[&OutboxRow]) -> Vec<SendResult>
 /// then applies to every row.
 async fn send_to_queue(
     queue: &Address,
-    rows: &[&OutboxRow],
+    rows: &[&DueMessage],
 ) -> Result<Vec<SendResult>, SendResult> {
     let entries = rows.iter().enumerate().map(|(index, row)| {
         let entry = Entry::builder()
             .id(index.to_string())
             .message_body(&row.body);
-        let attributes = attributes(row).map(|(name, data_type, value)| {
+        let attributes = row.attributes.iter().map(|(name, value)| {
             let attribute = MessageAttributeValue::builder()
-                .data_type(data_type)
-                .string_value(value);
-            attribute.build().map(|attribute| (name, attribute))
+                .data_type(&value.data_type)
+                .set_string_value(value.string_value.clone());
+            attribute.build().map(|attribute| (name.clone(), attribute))
         });
         let mut entry = entry
             .set_message_attributes(Some(attributes.collect::<Result<_, BuildError>>()?))
-            .set_message_group_id(row.group_id.clone());
-        if row.is_ordered {
-            entry = entry.message_deduplication_id(&row.id);
-        } else if row.delay_seconds > 0 {
-            // Zero would override the queue's own delay.
-            entry = entry.delay_seconds(row.delay_seconds);
-        }
+            .set_message_group_id(row.group_id.clone())
+            .set_message_deduplication_id(row.deduplication_id.clone())
+            .set_delay_seconds(row.delay_seconds);
         if let Some(trace) = &row.trace {
             let trace = MessageSystemAttributeValue::builder()
                 .data_type("String")
@@ -195,7 +179,7 @@ async fn send_to_queue(
 /// entries. `failed` has the id, the `SenderFault` flag, the error code and the error message of
 /// each failed entry. An entry's id is its index in `rows`.
 fn entry_results<'a>(
-    rows: &[&OutboxRow],
+    rows: &[&DueMessage],
     sent: impl Iterator<Item = &'a str>,
     failed: impl Iterator<Item = (&'a str, bool, &'a str, Option<&'a str>)>,
 ) -> Vec<SendResult> {
@@ -268,20 +252,4 @@ where
         Some(400) if may_be_caused_by_message(code) => SendResult::Refused(reason),
         _ => SendResult::Failed(reason),
     }
-}
-
-/// Returns the name, data type and value of each message attribute. These are the publisher's
-/// attributes, plus `inbox-id`.
-fn attributes(row: &OutboxRow) -> impl Iterator<Item = (String, &'static str, String)> {
-    let mut attributes: Map<String, Value> =
-        serde_json::from_str(&row.attributes).unwrap_or_default();
-    attributes
-        .entry(OUTBOX_ID_ATTRIBUTE)
-        .or_insert_with(|| row.id.clone().into());
-    attributes
-        .into_iter()
-        .map(|(name, value)| match value.as_str() {
-            Some(text) => (name, "String", text.to_owned()),
-            None => (name, "Number", value.to_string()),
-        })
 }

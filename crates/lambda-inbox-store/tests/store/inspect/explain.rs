@@ -89,7 +89,6 @@ async fn a_message_of_the_outbox_is_found_by_its_id_without_its_body() {
         attributes: "{}".to_owned(),
         delay_seconds: 0,
         trace: None,
-        refusals: 0,
     };
     publish(&mut world.connection, &world.schema, &row, true)
         .await

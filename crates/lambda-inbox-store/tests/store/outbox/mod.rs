@@ -3,7 +3,7 @@
 mod plans;
 
 use lambda_inbox_store::outbox::{
-    Decision, OutboxRow, Search, SendStatus, StatusUpdate, backlog, decide, due, note, publish,
+    Decision, DueMessage, OutboxRow, Search, SendResult, backlog, decide, due, note, publish,
     unsent,
 };
 use lambda_inbox_store::{Schema, Table, migration_script};
@@ -72,7 +72,6 @@ fn message(name: &str) -> OutboxRow {
         attributes: "{}".to_owned(),
         delay_seconds: 0,
         trace: None,
-        refusals: 0,
     }
 }
 
@@ -97,21 +96,22 @@ async fn take(connection: &mut PgConnection) -> Vec<String> {
 async fn search(connection: &mut PgConnection, search: Search<'_>) -> Vec<String> {
     let table = Table::default();
     let due = due(connection, &table, search, LIMIT).await.unwrap();
-    let mut names: Vec<String> = due.rows.into_iter().map(|row| row.body).collect();
+    let mut names: Vec<String> = due.groups.into_iter().flatten().map(|row| row.body).collect();
     // Groups come in any order, and sorting keeps the order within each.
     names.sort_by_key(|name| name.split('/').next().map(str::to_owned));
     names
 }
 
-async fn finish(connection: &mut PgConnection, fates: &[(&str, SendStatus)]) {
-    let noted = fates.iter().map(|(name, fate)| StatusUpdate {
+/// Notes the results, and returns the ids of the messages that are now parked.
+async fn finish(connection: &mut PgConnection, results: &[(&str, SendResult)]) -> Vec<String> {
+    let message = |(name, _): &(&str, _)| DueMessage {
         id: uuid(name),
-        fate: *fate,
-        refusals: 1,
-        error: Some("it's full".to_owned()),
-    });
-    let noted: Vec<StatusUpdate> = noted.collect();
-    note(connection, &Schema::default(), &noted).await.unwrap();
+        ..DueMessage::default()
+    };
+    let messages: Vec<_> = results.iter().map(message).collect();
+    let results = results.iter().map(|(_, result)| result.clone());
+    let attempts: Vec<_> = messages.iter().zip(results).collect();
+    note(connection, &Schema::default(), &attempts).await.unwrap()
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn two_senders_never_have_the_same_message_nor_two_of_one_group() {
     assert_eq!(take(&mut second).await, ["c", "y/1"]);
     finish(
         &mut second,
-        &[("c", SendStatus::Sent), ("y/1", SendStatus::Sent)],
+        &[("c", SendResult::Sent), ("y/1", SendResult::Sent)],
     )
     .await;
 
@@ -169,7 +169,7 @@ async fn senders_in_a_race_send_each_group_in_its_order_and_nothing_twice() {
                     fates.extend(
                         group[..good]
                             .iter()
-                            .map(|name| (name.as_str(), SendStatus::Sent)),
+                            .map(|name| (name.as_str(), SendResult::Sent)),
                     );
                 }
                 finish(&mut connection, &fates).await;
@@ -215,7 +215,7 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
     assert_eq!(take(&mut sender).await, ["x/0", "y/1"]);
     finish(
         &mut sender,
-        &[("x/0", SendStatus::Sent), ("y/1", SendStatus::Sent)],
+        &[("x/0", SendResult::Sent), ("y/1", SendResult::Sent)],
     )
     .await;
 
@@ -228,23 +228,18 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
 async fn a_message_that_waits_or_is_parked_holds_up_its_group_alone_until_a_person_decides() {
     let mut world = World::new().await;
     world.publish(&["a", "b", "x/1", "x/2", "y/1"]).await;
+    world.run("UPDATE lambda_inbox.outbox SET refusals = 4").await;
     let mut sender = world.connect().await;
     take(&mut sender).await;
-    finish(
-        &mut sender,
-        &[
-            ("a", SendStatus::Parked),
-            ("b", SendStatus::Waits),
-            ("x/1", SendStatus::Waits),
-            ("y/1", SendStatus::Parked),
-        ],
-    )
-    .await;
+    let refused = || SendResult::Refused("it's invalid".to_owned());
+    let failed = || SendResult::Failed("it's full".to_owned());
+    let results = [("a", refused()), ("b", failed()), ("x/1", failed()), ("y/1", refused())];
+    assert_eq!(finish(&mut sender, &results).await, ["a", "y/1"].map(uuid));
     world.publish(&["c", "x/3", "y/2", "z/1"]).await;
     assert_eq!(take(&mut sender).await, ["c", "z/1"]);
     finish(
         &mut sender,
-        &[("c", SendStatus::Sent), ("z/1", SendStatus::Sent)],
+        &[("c", SendResult::Sent), ("z/1", SendResult::Sent)],
     )
     .await;
 
@@ -299,7 +294,7 @@ async fn a_decision_waits_for_whoever_is_sending_the_group() {
     while world.number(waits).await == 0 {}
     finish(
         &mut sender,
-        &[("x/1", SendStatus::Sent), ("x/2", SendStatus::Sent)],
+        &[("x/1", SendResult::Sent), ("x/2", SendResult::Sent)],
     )
     .await;
     assert_eq!(skipping.await.unwrap().unwrap(), 1);
@@ -317,7 +312,7 @@ async fn what_a_destination_has_lost_can_be_sent_again_in_its_order() {
     take(&mut sender).await;
     finish(
         &mut sender,
-        &["a", "x/1", "x/2"].map(|name| (name, SendStatus::Sent)),
+        &["a", "x/1", "x/2"].map(|name| (name, SendResult::Sent)),
     )
     .await;
     world.publish(&["x/3"]).await;
@@ -380,16 +375,12 @@ async fn large_messages_come_in_portions_that_fit_a_small_functions_memory() {
         )
         .await
         .unwrap();
-        assert!((1..=17).contains(&found.rows.len()), "{}", found.rows.len());
-        left -= found.rows.len();
+        let messages = found.groups.concat();
+        assert!((1..=5).contains(&messages.len()), "{}", messages.len());
+        left -= messages.len();
         assert_eq!(found.has_more, left > 0);
-        let sent = found.rows.iter().map(|row| StatusUpdate {
-            id: row.id.clone(),
-            fate: SendStatus::Sent,
-            refusals: 0,
-            error: None,
-        });
-        let sent: Vec<StatusUpdate> = sent.collect();
+        let sent = messages.iter().map(|message| (message, SendResult::Sent));
+        let sent: Vec<_> = sent.collect();
         note(&mut world.connection, &Schema::default(), &sent)
             .await
             .unwrap();

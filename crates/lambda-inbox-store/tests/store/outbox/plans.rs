@@ -94,7 +94,7 @@ async fn each_statement_reads_little(shape: &str) {
             }
             let look = async |it: &mut World| due(&mut it.connection, table, search, LIMIT).await;
             let found = reads(world, what, READ_MAX, look).await.unwrap();
-            assert!(expected.contains(&found.rows.len()), "{what}");
+            assert!(expected.contains(&found.groups.concat().len()), "{what}");
         }
         reads(world, "publish", 100, async |it| {
             it.publish(&["y/1", "y/2", "b"]).await;
@@ -150,13 +150,13 @@ async fn parked_groups_are_passed_and_retried_in_linear_time() {
             .await
             .unwrap();
         note(&mut world.connection, &schema, &[]).await.unwrap();
-        found.extend(some.rows);
+        found.extend(some.groups.into_iter().flatten().map(|message| message.id));
         after = some.last;
         if after.is_none() {
             break;
         }
     }
-    assert_eq!(found, [message("x/1")]);
+    assert_eq!(found, [uuid("x/1")]);
     let list = async |it: &mut World| unsent(&mut it.connection, &schema, 100).await;
     assert_eq!(
         reads(world, "list", READ_MAX, list).await.unwrap().len(),

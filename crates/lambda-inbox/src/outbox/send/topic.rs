@@ -1,12 +1,12 @@
 //! Sends outbox rows to SNS topics.
 
-use super::{SendResult, attributes, classify_error, entry_results};
+use super::{classify_error, entry_results};
 use crate::address::Address;
 use aws_sdk_sns::Client;
 use aws_sdk_sns::error::{BuildError, ProvideErrorMetadata};
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry as Entry};
 use lambda_inbox_connect::{aws, chain};
-use lambda_inbox_store::outbox::OutboxRow;
+use lambda_inbox_store::outbox::{DueMessage, SendResult};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -23,22 +23,21 @@ fn client(region: &str) -> Client {
 /// applies to every row.
 pub(super) async fn send_to_topic(
     topic: &Address,
-    rows: &[&OutboxRow],
+    rows: &[&DueMessage],
 ) -> Result<Vec<SendResult>, SendResult> {
     let entries = rows.iter().enumerate().map(|(index, row)| {
-        let attributes = attributes(row).map(|(name, data_type, value)| {
+        let attributes = row.attributes.iter().map(|(name, value)| {
             let attribute = MessageAttributeValue::builder()
-                .data_type(data_type)
-                .string_value(value);
-            attribute.build().map(|attribute| (name, attribute))
+                .data_type(&value.data_type)
+                .set_string_value(value.string_value.clone());
+            attribute.build().map(|attribute| (name.clone(), attribute))
         });
-        let deduplication_id = row.is_ordered.then(|| row.id.clone());
         Entry::builder()
             .id(index.to_string())
             .message(&row.body)
             .set_message_attributes(Some(attributes.collect::<Result<_, BuildError>>()?))
             .set_message_group_id(row.group_id.clone())
-            .set_message_deduplication_id(deduplication_id)
+            .set_message_deduplication_id(row.deduplication_id.clone())
             .build()
     });
     let entries: Result<Vec<Entry>, BuildError> = entries.collect();
