@@ -1,0 +1,221 @@
+//! The [`Store`], which limits the number of connections and keeps the idle ones.
+
+use super::insert_strategy::InsertStrategy;
+use super::isolation::Isolation;
+use super::missing_settings::MissingSettings;
+use super::pooler::Route;
+use super::slot::CONNECT_TIMEOUT;
+use super::{IsolationLevel, Session, Slot};
+use crate::error::{Stage, StoreError};
+use crate::schema::{Schema, Table};
+use lambda_inbox_connect::Connector;
+use sqlx::PgConnection;
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+/// An idle connection is replaced once it is this old, as in sqlx's pool. sqlx caches types for the
+/// life of a connection, so the cache goes stale if a migration replaces a type. We cannot wait for
+/// a query to fail and reconnect then, because a handler may hide the error.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// The inbox in one database: its table, and the connections to it.
+///
+/// Clones are cheap and share the connections. Creating a store does not connect.
+#[derive(Clone)]
+pub struct Store {
+    pub(crate) shared: Arc<Shared>,
+}
+
+/// The state that a [`Store`] shares with its clones, slots and connections.
+pub(crate) struct Shared {
+    pub(super) route: Route,
+    schema: Schema,
+    pub(super) isolation: Isolation,
+    pub(crate) insert_strategy: InsertStrategy,
+    /// One permit for each connection that may be in use.
+    slots: Arc<Semaphore>,
+    /// The connections that are waiting to be reused, with the most recently used last.
+    idle: Mutex<Vec<Session>>,
+    /// The connection that records [calls](crate::calls). It does not need a slot.
+    pub(crate) spare: tokio::sync::Mutex<Option<PgConnection>>,
+    /// The settings that the database role needs behind a pooler but lacks. They are looked up
+    /// once.
+    pub(super) missing_settings: OnceLock<MissingSettings>,
+}
+
+impl Store {
+    /// Creates a store for `table` in the database of `connector`, which uses at most `connections`
+    /// connections at a time.
+    pub fn new(
+        connector: impl Into<Connector>,
+        table: impl Into<Table>,
+        connections: NonZeroUsize,
+    ) -> Self {
+        Self::with_isolation_level(connector, table, connections, None)
+    }
+
+    /// Like [`Store::new`], but runs messages at `level`. With `None`, they run at READ COMMITTED,
+    /// and the store logs a warning if the session's default is stricter.
+    pub fn with_isolation_level(
+        connector: impl Into<Connector>,
+        table: impl Into<Table>,
+        connections: NonZeroUsize,
+        level: Option<IsolationLevel>,
+    ) -> Self {
+        let table = table.into();
+        let slots = Semaphore::new(connections.get().min(Semaphore::MAX_PERMITS));
+        Self {
+            shared: Arc::new(Shared {
+                route: Route::new(connector.into(), &table),
+                schema: table.schema,
+                isolation: Isolation::new(level),
+                insert_strategy: InsertStrategy::default(),
+                slots: Arc::new(slots),
+                idle: Mutex::default(),
+                spare: tokio::sync::Mutex::default(),
+                missing_settings: OnceLock::new(),
+            }),
+        }
+    }
+
+    /// Returns the schema that contains the inbox's tables.
+    pub fn schema(&self) -> &Schema {
+        &self.shared.schema
+    }
+
+    /// Returns the consumer's table. Its profile changes from `Direct` to `Pooled` if a pooler is
+    /// detected.
+    pub fn table(&self) -> Table {
+        let route = &self.shared.route;
+        route.statements_for(route.pooler()).table.clone()
+    }
+
+    /// Closes the idle connections, and makes the connector forget its passwords and tokens.
+    /// Connections in use stay open, and new ones are opened on demand.
+    ///
+    /// Call this before a snapshot of the process is taken, or every execution environment restored
+    /// from it would share the same sockets.
+    pub fn forget_connections(&self) {
+        let sessions = std::mem::take(&mut *self.shared.lock_idle());
+        drop(sessions);
+        if let Ok(mut spare) = self.shared.spare.try_lock() {
+            *spare = None;
+        }
+        self.shared.route.connector.forget();
+    }
+
+    /// Opens a connection, and checks that the table has its primary key and its trigger. Does
+    /// nothing if an idle connection exists. Use this to find out whether the database is usable
+    /// before accepting work.
+    ///
+    /// # Errors
+    /// The same as for [`Slot::fresh_connection`], or an error at `Stage::Begin` if the check
+    /// fails.
+    pub async fn connect(&self, until: Instant) -> Result<(), StoreError> {
+        if !self.shared.lock_idle().is_empty() {
+            return Ok(());
+        }
+        let pooler_before = self.shared.route.pooler();
+        match self.connect_and_check(until).await {
+            // The failure revealed a pooler, so reconnect with the settings for a pooler.
+            Err(_) if self.shared.route.pooler() != pooler_before => {
+                self.connect_and_check(until).await
+            }
+            checked => checked,
+        }
+    }
+
+    async fn connect_and_check(&self, until: Instant) -> Result<(), StoreError> {
+        let mut connection = self.slot().await.fresh_connection(until).await?;
+        let check = connection.table().check_sql();
+        timeout_at(until, connection.simple_query(check))
+            .await
+            .map_err(|_| StoreError::no_response(Stage::Begin))?
+            .map_err(|error| connection.convert_begin_error(error))?;
+        connection.keep();
+        Ok(())
+    }
+
+    /// Opens an extra connection, which does not count towards the connection limit and never
+    /// holds a claim. Use it for work that must not delay messages.
+    ///
+    /// # Errors
+    /// `StoreError` at `Stage::Connect` if no connection is made within five seconds.
+    pub async fn extra_connection(&self) -> Result<PgConnection, StoreError> {
+        let until = Instant::now() + CONNECT_TIMEOUT;
+        let (pg, _) = self.shared.route.open(until).await?;
+        Ok(pg)
+    }
+
+    /// Waits for a free [`Slot`]. Do not hold another slot while waiting, because two tasks that do
+    /// so can deadlock.
+    ///
+    /// Cancel safe: dropping the future gives up its place in the queue.
+    pub async fn slot(&self) -> Slot {
+        let permit = Arc::clone(&self.shared.slots).acquire_owned().await.ok();
+        Slot {
+            shared: Arc::clone(&self.shared),
+            _permit: permit,
+        }
+    }
+
+    /// Returns the number of slots that are free now.
+    pub fn free_slots(&self) -> usize {
+        self.shared.slots.available_permits()
+    }
+
+    /// Returns a [`Slot`] if one is free now.
+    pub fn try_slot(&self) -> Option<Slot> {
+        let permit = Arc::clone(&self.shared.slots).try_acquire_owned().ok()?;
+        Some(Slot {
+            shared: Arc::clone(&self.shared),
+            _permit: Some(permit),
+        })
+    }
+}
+
+impl fmt::Debug for Store {
+    // Not derived, because the connector may contain the password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Store")
+            .field("table", &self.table())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Shared {
+    /// Removes and returns the most recently used idle connection. First closes those that are too
+    /// old, or were opened before a pooler was detected.
+    pub(super) fn pop_idle(&self) -> Option<Session> {
+        let pooler = self.route.pooler();
+        let mut idle = self.lock_idle();
+        idle.retain(|session| {
+            session.pooler == pooler && session.opened_at.elapsed() < CONNECTION_AGE_MAX
+        });
+        idle.pop()
+    }
+
+    /// Returns whether the role lacks this setting, which it needs behind a pooler.
+    pub(crate) fn role_lacks(&self, name: &str) -> bool {
+        self.missing_settings
+            .get()
+            .is_some_and(|missing| missing.contains(&name))
+    }
+
+    pub(super) fn lock_idle(&self) -> MutexGuard<'_, Vec<Session>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Closes the least recently used idle connection if necessary, so that a new connection does
+    /// not raise the total above the limit.
+    pub(super) fn close_idle_if_at_limit(&self) {
+        let mut idle = self.lock_idle();
+        if idle.len() > self.slots.available_permits() {
+            idle.remove(0);
+        }
+    }
+}
