@@ -170,7 +170,8 @@ async fn send_in_order(
     let mut groups: Vec<&[DueMessage]> = groups.iter().map(Vec::as_slice).collect();
     let mut attempts = Vec::new();
     while !groups.is_empty() && Instant::now() < latest_start {
-        let first_rows: Vec<&DueMessage> = groups.iter().filter_map(|group| group.first()).collect();
+        let first_rows: Vec<&DueMessage> =
+            groups.iter().filter_map(|group| group.first()).collect();
         let results = send(&first_rows, until).await;
         let remaining = groups.iter().zip(&results);
         let remaining = remaining.filter_map(|(group, result)| match result {

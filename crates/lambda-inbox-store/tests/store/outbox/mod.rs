@@ -96,7 +96,12 @@ async fn take(connection: &mut PgConnection) -> Vec<String> {
 async fn search(connection: &mut PgConnection, search: Search<'_>) -> Vec<String> {
     let table = Table::default();
     let due = due(connection, &table, search, LIMIT).await.unwrap();
-    let mut names: Vec<String> = due.groups.into_iter().flatten().map(|row| row.body).collect();
+    let mut names: Vec<String> = due
+        .groups
+        .into_iter()
+        .flatten()
+        .map(|row| row.body)
+        .collect();
     // Groups come in any order, and sorting keeps the order within each.
     names.sort_by_key(|name| name.split('/').next().map(str::to_owned));
     names
@@ -111,7 +116,9 @@ async fn finish(connection: &mut PgConnection, results: &[(&str, SendResult)]) -
     let messages: Vec<_> = results.iter().map(message).collect();
     let results = results.iter().map(|(_, result)| result.clone());
     let attempts: Vec<_> = messages.iter().zip(results).collect();
-    note(connection, &Schema::default(), &attempts).await.unwrap()
+    note(connection, &Schema::default(), &attempts)
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -228,12 +235,19 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
 async fn a_message_that_waits_or_is_parked_holds_up_its_group_alone_until_a_person_decides() {
     let mut world = World::new().await;
     world.publish(&["a", "b", "x/1", "x/2", "y/1"]).await;
-    world.run("UPDATE lambda_inbox.outbox SET refusals = 4").await;
+    world
+        .run("UPDATE lambda_inbox.outbox SET refusals = 4")
+        .await;
     let mut sender = world.connect().await;
     take(&mut sender).await;
     let refused = || SendResult::Refused("it's invalid".to_owned());
     let failed = || SendResult::Failed("it's full".to_owned());
-    let results = [("a", refused()), ("b", failed()), ("x/1", failed()), ("y/1", refused())];
+    let results = [
+        ("a", refused()),
+        ("b", failed()),
+        ("x/1", failed()),
+        ("y/1", refused()),
+    ];
     assert_eq!(finish(&mut sender, &results).await, ["a", "y/1"].map(uuid));
     world.publish(&["c", "x/3", "y/2", "z/1"]).await;
     assert_eq!(take(&mut sender).await, ["c", "z/1"]);

@@ -207,7 +207,7 @@ async fn a_connection_that_is_lost_under_the_log_changes_no_outcome() {
     let proxy = Proxy::start(options.get_host(), options.get_port())
         .await
         .unwrap();
-    let cut = proxy.cut_before(b"inbox_failure");
+    let cut = proxy.cut_before(b"log_failure");
     let [with, without] =
         with_and_without(&world, |on| world.inbox_behind(&proxy).failure_log(on)).await;
     assert!(cut.fired());
