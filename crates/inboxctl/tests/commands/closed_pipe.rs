@@ -65,8 +65,8 @@ async fn a_closed_standard_error_changes_neither_the_work_nor_the_exit_code() {
         // It logs the deletion, and fails the second time.
         ("forget order-7 --consumer payments --yes", &b""[..], 0),
         ("forget order-7 --consumer payments --yes", b"", 3),
-        // It prints a note about the encoding.
-        ("key --by json:/id", b"{\"id\": \"\xe9\"}", 0),
+        // It prints an error about the encoding.
+        ("key --by json:/id", b"{\"id\": \"\xe9\"}", 3),
     ] {
         let mut command = command(line, input);
         command.env("DATABASE_URL", world.database.url());

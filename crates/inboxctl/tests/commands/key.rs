@@ -167,10 +167,6 @@ fn a_file_has_the_same_key_in_each_encoding() {
             marked.clone().into_bytes(),
             marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-            text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            text.chars()
-                .map(|char| u8::try_from(char).unwrap())
-                .collect(),
         ] {
             assert_eq!(with_bytes(&arguments, &file).json(), expected);
         }
@@ -186,8 +182,10 @@ fn input_without_messages_is_refused_with_its_real_cause() {
         (br#"{"eventSource": "aws:mq"}"#, "lacks messages"),
         (br#"[{"eventSource": "aws:kafka"}]"#, "EventBridge Pipes"),
         (SNS.as_bytes(), "a body alone has no MessageId"),
-        (b"\xff\xfe{\0}", "UTF-16"),
-        (b"\x1f\x8b\x08\0", "compressed"),
+        (b"\xff\xfe{\0}", "not UTF-8"),
+        (b"{\0}\0", "not UTF-8"),
+        (b"M\xdcLLER", "not UTF-8"),
+        (b"\x1f\x8b\x08\0", "not UTF-8"),
     ] {
         let said = with_bytes(&["key"], input).failed(3);
         assert!(said.contains(cause), "{cause}: {said}");

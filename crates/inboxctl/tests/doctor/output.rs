@@ -42,10 +42,9 @@ fn a_templates_text_is_no_link_or_placeholder_in_sarif() {
 }
 
 #[test]
-fn a_file_in_windows_1252_is_read_with_a_note() {
+fn a_file_in_windows_1252_is_refused_with_the_fix() {
     let folder = Folder::of("");
     let more = b"Description: 5 \x80 \x96 \x93Post\x94\n# Geb\xfchr \x85 mehr";
     std::fs::write(folder.0.join("t.yaml"), [LONE.as_bytes(), more].concat()).unwrap();
-    let said = folder.run("t.yaml --json");
-    assert_has(&said.text, &[&check(LONE).text, "t.yaml is not UTF-8"]);
+    folder.run("t.yaml").refused(3, "convert it to UTF-8");
 }
