@@ -61,14 +61,17 @@ pub(crate) async fn run(common: &Common, command: Forget, yes: bool) -> Result<E
         }
         answer = forget(&command).await?;
     }
-    match (common.json, command.dry_run) {
-        (true, _) => print::json(&answer)?,
-        (false, true) => println!("The key would be deleted: {description}."),
-        (false, false) if answer.deleted == 0 => {
-            eprintln!("The key changed while the command was running. Nothing was deleted.");
-            return Ok(ExitCode::from(EXIT_FAILURE));
-        }
-        (false, false) => println!("The key was deleted."),
+    let has_key_changed = !command.dry_run && answer.deleted == 0;
+    if common.json {
+        print::json(&answer)?;
+    } else if command.dry_run {
+        println!("The key would be deleted: {description}.");
+    } else if !has_key_changed {
+        println!("The key was deleted.");
+    }
+    if has_key_changed {
+        eprintln!("The key changed while the command was running. Nothing was deleted.");
+        return Ok(ExitCode::from(EXIT_FAILURE));
     }
     Ok(ExitCode::SUCCESS)
 }

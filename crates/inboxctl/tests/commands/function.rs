@@ -1,6 +1,6 @@
 //! `--function`, and answers of Lambda that no emulator gives.
 
-use crate::support::{Ended, with_aws};
+use crate::support::{Ended, World, with_aws};
 use serde_json::json;
 use wiremock::matchers::any;
 use wiremock::{Mock, MockServer, ResponseTemplate};
@@ -81,5 +81,21 @@ async fn what_lambda_answers_instead_of_the_function_is_told() {
     ] {
         let said = reopen(vec![answer]).await.0.failed(3);
         assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn forget_fails_with_and_without_json_if_the_key_was_found_but_not_deleted() {
+    let (mut world, lambda) = (World::migrated().await, MockServer::start().await);
+    world.key("shop", "order", "7").await;
+    let found = world
+        .line("forget 7 --consumer shop --dry-run --json")
+        .json();
+    let answer = ResponseTemplate::new(200).set_body_json(json!({ "forget": found }));
+    Mock::given(any()).respond_with(answer).mount(&lambda).await;
+    for format in ["", " --json"] {
+        let line = format!("forget 7 --consumer shop --yes --function shop{format}");
+        let said = with_aws(&lambda, None, &line).failed(3);
+        assert!(said.contains("Nothing was deleted"), "{said}");
     }
 }
