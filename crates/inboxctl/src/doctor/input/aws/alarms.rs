@@ -26,8 +26,7 @@ impl AccountReader {
             for alarm in page.metric_alarms.unwrap_or_default() {
                 let is_disabled = alarm.actions_enabled == Some(false);
                 let mut alarm = self.convert_alarm(alarm);
-                alarm.is_muted =
-                    is_disabled && self.is_relevant_alarm(&alarm, &self.deployment.functions);
+                alarm.is_muted = is_disabled && self.is_relevant_alarm(&alarm);
                 if ["AWS/SQS", "AWS/Lambda", "lambda-inbox"].contains(&alarm.namespace.as_str()) {
                     self.deployment.alarms.push(alarm);
                 }

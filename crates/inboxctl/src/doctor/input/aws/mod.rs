@@ -160,13 +160,9 @@ impl AccountReader {
         })
     }
 
-    /// Returns whether the alarm watches one of these functions, or one of the queues read so far.
+    /// Returns whether the alarm watches one of the functions or queues that were read so far.
     /// This excludes the alarms of other teams in the same account.
-    fn is_relevant_alarm<'a>(
-        &'a self,
-        alarm: &Alarm,
-        functions: impl IntoIterator<Item = &'a Function>,
-    ) -> bool {
+    fn is_relevant_alarm(&self, alarm: &Alarm) -> bool {
         let queues = self
             .deployment
             .sqs_mappings
@@ -175,7 +171,11 @@ impl AccountReader {
         let queues = queues
             .flat_map(|queue| [Some(queue), queue.dead_letter_queue()])
             .flatten();
-        let functions = functions.into_iter().map(|function| &function.name);
+        let functions = self
+            .deployment
+            .functions
+            .iter()
+            .map(|function| &function.name);
         let mut names = queues.map(|queue| &queue.name).chain(functions);
         names.any(|name| alarm.dimensions.values().any(|value| value == name))
     }
