@@ -8,7 +8,6 @@ import os
 import pathlib
 import secrets
 import subprocess
-import tarfile
 import threading
 import unittest
 import urllib.request
@@ -22,15 +21,6 @@ MODULES = TARGET / "packages/node/node_modules"
 PROBED = ROOT / "tests/deploy/probed"
 PROBE_CHECKS = ["commit", "response", "queue", "duplicate"]
 RUNTIMES = {"node": "nodejs22.x", "python": "python3.11", "rust": "provided.al2023"}
-OLD_PYTHON = "python 0.1.4"
-
-
-@functools.cache
-def old_python_package() -> pathlib.Path:
-    archive = subprocess.run(["git", "archive", "e2c38433:packages/python"], cwd=ROOT, capture_output=True, check=True).stdout
-    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-        files.extractall(scratch() / "old-python", filter="data")
-    return scratch() / "old-python"
 
 
 @functools.cache
@@ -44,9 +34,8 @@ def zip_of(language: str, handler: str) -> bytes:
             subprocess.run([ROOT / "scripts/dev/test-packages", "--install"], check=True)
         name = "index.js"
         text = f"process.env.NODE_PATH = '{packages}:{MODULES}'; require('module')._initPaths(); module.exports = require('{PROBED}/node')"
-    elif language.startswith("python"):
-        package = old_python_package() if language == OLD_PYTHON else ROOT / "packages/python"
-        paths = [str(it) for it in (PROBED, package, pathlib.Path(psycopg.__file__).parents[1])]
+    elif language == "python":
+        paths = [str(it) for it in (PROBED, ROOT / "packages/python", pathlib.Path(psycopg.__file__).parents[1])]
         name, text = "index.py", f"import sys\nsys.dont_write_bytecode = True\nsys.path[:0] = {paths}\nfrom python import *"
     else:
         name, text = "bootstrap", f"#!/bin/sh\nexec '{TARGET}/debug/{'lambda-inbox-prune' if handler == 'prune' else 'payments'}'"
@@ -410,11 +399,6 @@ class Verify(unittest.TestCase):
             0, "--prune", self.function(f"{self.name}-prune", "prune", {f"LAMBDA_INBOX_{name}": it for name, it in variables.items()})
         )
         self.assert_is("not_checked", "retention", saying="never redrive")
-
-    def test_a_function_of_the_last_release_passes_without_the_checks_that_it_cannot_answer(self):
-        self.deploy(OLD_PYTHON)
-        self.verify(0, "--prune", self.prune_of("payments"))
-        self.assert_is("not_checked", "name", "batch", "redelivery", "retention", saying="0.1.5")
 
     def test_a_missing_dead_letter_queue_is_not_verified(self):
         self.deploy()

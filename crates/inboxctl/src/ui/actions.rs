@@ -1,13 +1,13 @@
 //! The UI's write actions, such as redriving messages or deleting a key. Each action has a preview
 //! that describes what it would do, and is logged when it runs.
 
-use super::queries::outbox;
 use super::{App, aws, value_for};
 use crate::call::Error;
 use crate::commands::redrive;
 use crate::print::{escape_for_terminal, pluralize};
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::inspect::Forget;
+use lambda_inbox_functions::overview::Overview;
 use lambda_inbox_functions::parked::{ParkedCommand, ParkedSelection};
 use lambda_inbox_functions::{OutboxCommand, Redrive, RedriveInput, Redriven};
 use lambda_inbox_store::outbox::Unsent;
@@ -141,8 +141,9 @@ impl Action {
                 )
             }
             Self::Skip { id } => {
-                let unsent: Vec<Unsent> =
-                    serde_json::from_value(outbox(app).await?["unsent"].take())?;
+                let unsent: Vec<Unsent> = serde_json::from_value(
+                    app.common.call(&Overview::Waiting).await?["unsent"].take(),
+                )?;
                 let found = unsent.iter().find(|message| message.id == *id);
                 let later_messages = match found.map(|message| message.behind.unsigned_abs()) {
                     Some(count @ ..1_000) => pluralize(count, "later message"),

@@ -6,7 +6,6 @@ use crate::commands::parked::decode_base64;
 use crate::doctor::Doctor;
 use lambda_inbox::address::Address;
 use lambda_inbox_connect::chain;
-use lambda_inbox_functions::OutboxCommand;
 use lambda_inbox_functions::explain::{Queues, list, story};
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, StatusRequest};
 use lambda_inbox_functions::overview::Overview;
@@ -18,10 +17,6 @@ use serde_json::{Value, json};
 /// The maximum number of failed messages that the UI loads and groups. The limit is needed because
 /// a Lambda response cannot exceed 6 MB, and each error message can have 2,000 characters.
 const FAILURES_MAX: u32 = 2_000;
-
-/// The error shown if the deployed function is too old to support a command.
-const TOO_OLD: &str =
-    "the deployed function is older than this page: upgrade its stack to see this";
 
 /// A query from the browser. The variant names are part of the HTTP API, where "letter" means a
 /// message in the dead-letter queue (DLQ).
@@ -75,10 +70,6 @@ impl Question {
     }
 
     pub(super) async fn answer(self, app: &App) -> Result<Value, Error> {
-        self.fetch(app).await.map_err(explain_if_too_old)
-    }
-
-    async fn fetch(self, app: &App) -> Result<Value, Error> {
         let common = &app.common;
         Ok(match self {
             Self::Setup => setup(app),
@@ -99,7 +90,7 @@ impl Question {
                         .await?
                 )
             }
-            Self::Outbox => outbox(app).await?,
+            Self::Outbox => common.call(&Overview::Waiting).await?,
             Self::Glance(glance) => json!(common.call(&ParkedCommand::Glance(glance)).await?),
             Self::Parked => json!(common.call(&ParkedCommand::List(List::default())).await?),
             Self::ParkedBody { id } => {
@@ -134,19 +125,6 @@ impl Question {
             }
         })
     }
-}
-
-/// Replaces a deserialization error with advice to upgrade. The deployed function (`--function`)
-/// returns that error if it is too old to know a command.
-fn explain_if_too_old(error: Error) -> Error {
-    match is_too_old(&error) {
-        true => TOO_OLD.into(),
-        false => error,
-    }
-}
-
-fn is_too_old(error: &Error) -> bool {
-    chain(&**error).contains("unknown variant")
 }
 
 fn setup(app: &App) -> Value {
@@ -188,18 +166,6 @@ async fn doctor(app: &App) -> Result<Value, Error> {
             report
         }
     })
-}
-
-/// Returns an overview of the unsent outbox messages. If the deployed function is too old for that,
-/// it falls back to listing the messages that have failed.
-pub(super) async fn outbox(app: &App) -> Result<Value, Error> {
-    match app.common.call(&Overview::Waiting).await {
-        Err(error) if is_too_old(&error) => {
-            let unsent = app.common.call(&OutboxCommand::default()).await?.unsent;
-            Ok(json!({ "unsent": unsent }))
-        }
-        answer => answer,
-    }
 }
 
 /// Searches a consumer's DLQ for a message.

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const NO_INBOX_ANSWERED: &str = "No probe was sent, because no inbox responded to a test event \
-    without records. Check that the function uses lambda-inbox 0.1.4 or later, and passes every \
-    event to the inbox unchanged. A common cause is code that returns early if Records is empty.";
+    without records. Check that the function uses a current release of lambda-inbox, and passes \
+    every event to the inbox unchanged. A common cause is code that returns early if Records is \
+    empty.";
 
 /// Matches the errors that JavaScript, Python and Rust code, or a common validation library, raises
 /// if it expects a record and gets none. It also matches an empty message, as from Python's
@@ -30,9 +31,6 @@ pub(super) struct Consumer {
     /// The consumer name that the function passes to its inbox.
     pub(super) name: String,
     engine: String,
-    /// Whether the inbox's answers include the number of records received, as they do since release
-    /// 0.1.5.
-    pub(super) reports_record_count: bool,
     arn: String,
     /// Whether to request the log with each invocation. If the user's wrapper code replaces the
     /// response, the answer appears only in the log.
@@ -48,13 +46,12 @@ pub(super) struct InboxAnswer {
     consumer: String,
     engine: String,
     /// The number of records that the inbox received.
-    records: Option<usize>,
+    records: usize,
     /// The probe's outcome, such as `ignored` or `duplicate`. Empty if the event had no probe.
     #[serde(default)]
     pub(super) outcome: String,
     pub(super) reason: Option<String>,
-    /// The database's warnings. `None` if the function could not query its database, or if its
-    /// release is older than 0.1.5.
+    /// The database's warnings. `None` if the function could not query its database.
     pub(super) warnings: Option<Warnings>,
 }
 
@@ -67,9 +64,9 @@ pub(super) struct Response {
 }
 
 impl Response {
-    /// Returns the number of records that the inbox received, if its answer includes that.
+    /// Returns the number of records that the inbox received, if it answered.
     pub(super) fn records_received(&self) -> Option<usize> {
-        self.answer.as_ref()?.records
+        Some(self.answer.as_ref()?.records)
     }
 
     pub(super) fn into_answer(self) -> Result<InboxAnswer, Problem> {
@@ -93,8 +90,8 @@ impl Consumer {
         }
         if !target.probes_enabled.clone()? {
             return Err(Problem::failed(
-                "The function was not invoked because it lacks the variable LAMBDA_INBOX_PROBES=on. It may have no inbox, or use an older release.",
-                "Set that variable and redeploy, unless your code splits or routes events before the inbox gets them. Probes need lambda-inbox 0.1.4 or later.",
+                "The function was not invoked because it lacks the variable LAMBDA_INBOX_PROBES=on. It may have no inbox.",
+                "Set that variable and redeploy, unless your code splits or routes events before the inbox gets them.",
             ));
         }
         consent.clone()?;
@@ -104,7 +101,6 @@ impl Consumer {
             if let Some(InboxAnswer {
                 consumer: name,
                 engine,
-                records,
                 ..
             }) = invoke_inbox(&arn, empty_event(), log_type.clone())
                 .await?
@@ -113,7 +109,6 @@ impl Consumer {
                 return Ok(Self {
                     name,
                     engine,
-                    reports_record_count: records.is_some(),
                     arn,
                     log_type,
                 });

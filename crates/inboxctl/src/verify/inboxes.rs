@@ -17,9 +17,8 @@ pub(super) async fn check(report: &mut Report, consumer: &Consumer, is_accepted:
     let result = match consumer.logged_consumer_names().await {
         Ok((names, _)) if names.iter().any(|name| *name != names[0]) => {
             // Several inboxes make the report inconclusive, which changes the exit code, unless the
-            // user has passed `--accept`. Functions on release 0.1.4 are exempt too. They are
-            // recognized by not reporting a record count, which was added in 0.1.5.
-            report.is_inconclusive |= consumer.reports_record_count && !is_accepted;
+            // user has passed `--accept`.
+            report.is_inconclusive |= !is_accepted;
             Err(Problem::NotChecked(format!(
                 "The function passes each event to several inboxes ({}). Messages are lost unless it merges the batchItemFailures \
                  of all of them, which a probe cannot test. If it does, add --accept '{CODE}=REASON'.",

@@ -179,16 +179,15 @@ impl Verify {
             )
             .await;
             let redelivery = queued_probe.check_redelivery().await;
-            report.is_inconclusive |= redelivery.is_err()
-                && consumer.reports_record_count
-                && self.acceptance_reason(probe::REDELIVERY_CODE).is_none();
+            report.is_inconclusive |=
+                redelivery.is_err() && self.acceptance_reason(probe::REDELIVERY_CODE).is_none();
             report.add(
                 "redelivery",
                 self.unless_accepted(probe::REDELIVERY_CODE, redelivery),
             );
             let batch = probe::check_batch(target, consumer).await;
             can_send_to_queue = !matches!(batch, Err(Problem::Failed { .. }));
-            report.is_inconclusive |= batch.is_err() && consumer.reports_record_count;
+            report.is_inconclusive |= batch.is_err();
             report.add("batch", batch);
         }
         let has_arrived =

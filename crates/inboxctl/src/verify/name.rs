@@ -30,7 +30,7 @@ pub(super) fn check(consumer: &Consumer, warnings: Option<&Warnings>) -> CheckRe
     }
     let Some(warnings) = warnings else {
         return Err(Problem::not_checked(
-            "The function did not report whether its consumer name is shared. Upgrade it to lambda-inbox 0.1.5 and run the migrations.",
+            "The function did not report whether its consumer name is shared. Its log shows why it could not query the database.",
         ));
     };
     match warnings.get(WARNING_KEY) {

@@ -35,11 +35,6 @@ pub(super) async fn check_batch(target: &Target, consumer: &Consumer) -> CheckRe
     if size <= 1 {
         return Ok("The batch size is 1, so each event has only one record.".to_owned());
     }
-    if !consumer.reports_record_count {
-        return Err(Problem::not_checked(
-            "The function does not report whether its inbox receives all records of a batch. Upgrade it to lambda-inbox 0.1.5.",
-        ));
-    }
     let probes: Vec<_> = (0..size.min(BATCH_MAX))
         .map(|_| Probe::new(target, consumer))
         .collect();
@@ -133,11 +128,6 @@ impl<'a> Probe<'a> {
     /// Repeats [`Self::check_response`], simulating the message's last delivery before it moves to
     /// the dead-letter queue.
     pub(super) async fn check_redelivery(&self) -> CheckResult {
-        if !self.consumer.reports_record_count {
-            return Err(Problem::not_checked(
-                "This check needs lambda-inbox 0.1.5 in the function.",
-            ));
-        }
         let attributes = self.target.attributes_of(&self.target.queue_arn).await?;
         let receives = attributes.receives_max.unwrap_or(RECEIVES_FALLBACK);
         let mut record = self.record();

@@ -25,17 +25,14 @@ pub(super) async fn dry_run(function: &str) -> Result<Value, Problem> {
     Ok(response)
 }
 
-/// Returns the consumers whose keys the dry run found, or `None` if the prune function is too old
-/// to list them.
-fn listed_consumers(response: &Value) -> Option<&Vec<Value>> {
-    let names = response["consumers_with_keys"].as_array();
-    names.or(response["consumers"].as_array())
-}
-
 /// Returns whether the dry run found keys for this consumer. The Node and Python prune functions
 /// list consumer names, whereas the Rust function lists an object for each consumer.
 pub(super) fn lists_consumer(response: &Value, consumer: &str) -> bool {
-    let mut found = listed_consumers(response).into_iter().flatten();
+    let names = response["consumers_with_keys"].as_array();
+    let mut found = names
+        .or(response["consumers"].as_array())
+        .into_iter()
+        .flatten();
     found.any(|item| item == consumer || item["consumer"] == consumer)
 }
 
@@ -57,9 +54,6 @@ pub(super) async fn check(
     let Some(consumer) = consumer else {
         return inconclusive("the consumer name is unknown");
     };
-    if listed_consumers(response).is_none() {
-        return inconclusive("its release is too old to list its consumers");
-    }
     let mut unpruned = response["other_consumers"].as_array().into_iter().flatten();
     if lists_consumer(response, consumer) {
         // Finding the name is not enough, because staging and production use the same consumer

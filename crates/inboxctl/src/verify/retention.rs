@@ -28,7 +28,7 @@ pub(super) async fn check(
 ) -> CheckResult {
     let Some(key_retention) = reported_retention(response, consumer) else {
         return Err(Problem::not_checked(format!(
-            "{function} does not report its retention, which an option in its code could override. Upgrade it to lambda-inbox 0.1.5."
+            "{function} does not report its retention, which an option in its code could override."
         )));
     };
     let variables = target.variables_of(function).await?;

@@ -357,19 +357,6 @@ async fn explain_and_forget_find_the_key_of_each_source() {
 }
 
 #[tokio::test]
-async fn old_tables_name_the_fix_and_stop_no_other_command() {
-    let mut world = World::migrated().await;
-    world.sql("DROP TABLE lambda_inbox.inbox_parked").await;
-    let said = world.line("parked list").failed(3);
-    assert!(said.contains("inboxctl migrate"), "{said}");
-    for line in ["status", "explain 1"] {
-        let ended = world.line(line);
-        assert_eq!(ended.log, "");
-        ended.good();
-    }
-}
-
-#[tokio::test]
 async fn a_function_gets_the_same_command_and_an_old_one_still_tells_the_status() {
     let (world, lambda) = (world().await, MockServer::start().await);
     let good = |answer: Value| ResponseTemplate::new(200).set_body_json(answer);
@@ -400,6 +387,10 @@ async fn a_function_gets_the_same_command_and_an_old_one_still_tells_the_status(
         .unwrap();
     assert_eq!(sent["parked"]["retry"]["ids"], json!([SECOND]));
     let ended = with_aws(&lambda, None, "status --json --function shop");
-    assert!(ended.log.contains("upgrade the function"), "{}", ended.log);
+    assert!(
+        ended.log.contains("is older than inboxctl"),
+        "{}",
+        ended.log
+    );
     assert_eq!(ended.json()["parked"], Value::Null);
 }

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::SystemTime;
-use wiremock::matchers::{any, body_string_contains};
 use wiremock::{Mock, MockServer, ResponseTemplate};
 
 struct Ui {
@@ -218,23 +217,6 @@ async fn a_message_has_sent_on_what_its_own_transaction_has_published() {
     }
 }
 
-#[tokio::test]
-async fn tables_without_an_outbox_have_nothing_waiting_and_nothing_sent_on() {
-    let mut world = World::migrated().await;
-    world.key("shop", "order", "7").await;
-    world.sql("DROP TABLE lambda_inbox.outbox CASCADE").await;
-    let ui = Ui::on(&world, &[]);
-    assert_eq!(
-        ui.answer(json!({ "ask": "outbox" })).await["unsent"],
-        json!([])
-    );
-    let keys = ui.overview(json!("newest_keys")).await;
-    assert_eq!(
-        ui.overview(json!({ "published": keys[0] })).await["messages"],
-        json!([])
-    );
-}
-
 /// Its dead-letter queue has five letters of one group, and shows one of them and one of another queue.
 async fn fifo_queue() -> MockServer {
     let sqs = MockServer::start().await;
@@ -302,35 +284,6 @@ async fn letters_of_a_fifo_queue_go_back_all_together_and_only_under_a_key_that_
         let answer = ui.send(wish).await.1.to_string();
         assert!(answer.contains(expected), "{answer}");
     }
-}
-
-#[tokio::test]
-async fn a_function_of_an_earlier_release_answers_what_it_can() {
-    let lambda = MockServer::start().await;
-    let refusal = ResponseTemplate::new(200).insert_header("x-amz-function-error", "Unhandled");
-    let refusal = refusal.set_body_json(
-        json!({ "errorMessage": "the input cannot be read: unknown variant `overview`" }),
-    );
-    Mock::given(body_string_contains("overview"))
-        .respond_with(refusal)
-        .mount(&lambda)
-        .await;
-    let unsent = json!([{ "id": "7", "destination": "a", "group": null, "status": "parked", "error": "no", "behind": 0 }]);
-    let outbox = json!({ "outbox": { "retried": 0, "skipped": 0, "resent": 0, "unsent": unsent } });
-    Mock::given(any())
-        .respond_with(ResponseTemplate::new(200).set_body_json(outbox))
-        .mount(&lambda)
-        .await;
-    let variables = [("AWS_ENDPOINT_URL", &*lambda.uri())];
-    let ui = Ui::start(&["--no-open", "--function", "operate"], &variables);
-    assert_eq!(
-        ui.answer(json!({ "ask": "outbox" })).await["unsent"],
-        unsent
-    );
-    let (_, answer) = ui
-        .send(json!({ "ask": { "overview": "newest_keys" } }))
-        .await;
-    assert!(answer.to_string().contains("upgrade its stack"), "{answer}");
 }
 
 /// Elsewhere the program that opens it has a fixed path.

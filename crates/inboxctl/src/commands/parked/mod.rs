@@ -106,8 +106,8 @@ pub(super) struct WithParked<A, P> {
 
 /// Looks up the parked records with this id, or only the record counts if `id` is `None`.
 ///
-/// On an error, it prints a note and returns `None`, because `status` and `explain` must still work
-/// if the deployed function is too old to support parking.
+/// On an error, it prints a note and returns `None`, because the rest of what `status` and
+/// `explain` show is still useful.
 pub(super) async fn try_look_up(
     common: &Common,
     id: Option<String>,
@@ -118,10 +118,7 @@ pub(super) async fn try_look_up(
     query.consumer = consumer;
     let answer = common.call(&ParkedCommand::Glance(query)).await;
     let note = |error: Error| {
-        let mut reason = escape_for_terminal(&chain(&*error));
-        if reason.contains("unknown variant") {
-            reason = "upgrade the function lambda-inbox-operate".to_owned();
-        }
+        let reason = escape_for_terminal(&chain(&*error));
         eprintln!("note: parked records could not be read: {reason}");
     };
     answer.map_err(note).ok()

@@ -17,8 +17,7 @@ pub(super) const DB_TLS: &str = "LAMBDA_INBOX_DB_TLS";
 
 /// Explains why an undeclared connection pooler is a problem.
 pub(crate) const WHY_UNDECLARED_POOLER: &str = "Each Rust consumer process then needs an extra \
-                                            connection to detect the pooler. Release 0.1.3 and \
-                                            earlier refuse to start.";
+                                            connection to detect the pooler.";
 
 /// Reports an RDS Proxy that is used without `LAMBDA_INBOX_DB_POOLED`. Other poolers cannot be
 /// recognized by their host name, so the checks in `servers/` detect them by connecting.

@@ -17,7 +17,7 @@ export function outbox() {
 }
 
 async function content() {
-  /** An older function names no destinations. @type {[Status, {unsent: Unsent[], destinations?: Destination[]}]} */
+  /** @type {[Status, {unsent: Unsent[], destinations: Destination[]}]} */
   const [{ outbox }, { unsent, destinations }] = await Promise.all([ask('status'), ask('outbox')]);
   const tone = isStuck(outbox) || unsent.length ? 'bad' : 'good';
   const summary = outbox.oldest_at
@@ -28,7 +28,7 @@ async function content() {
     unsent.length > 0 && h('h2', {}, 'Messages that could not be sent'),
     grouped(unsent, (it) => JSON.stringify([it.destination, it.status, reasonOf(it.error)])).map(reason),
     unsent.length >= 100 && quiet('Only 100 messages are listed.'),
-    destinations && destinations.length > 0 && [h('h2', {}, 'Unsent messages'), card('', byDestination(destinations))],
+    destinations.length > 0 && [h('h2', {}, 'Unsent messages'), card('', byDestination(destinations))],
   ];
 }
 
