@@ -6,18 +6,10 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_functions::calls::CallsCommand;
 use lambda_inbox_functions::inspect::Count;
 
-/// The schema version that added the table of calls.
-pub(crate) const FIRST_SCHEMA_VERSION: i64 = 26;
-
-/// Counts the calls that are no longer running, for `status`. Returns `None` if the schema is too
-/// old to have any.
+/// Counts the calls that are no longer running, for `status`.
 ///
-/// On an error, it prints a note and returns `None`, because `status` must still work if the
-/// deployed function is too old to list calls.
-pub(crate) async fn try_count(common: &Common, schema_version: i64) -> Option<Count> {
-    if schema_version < FIRST_SCHEMA_VERSION {
-        return None;
-    }
+/// On an error, it prints a note and returns `None`, because the rest of the status is still useful.
+pub(crate) async fn try_count(common: &Common) -> Option<Count> {
     let note = |error: Error| {
         let reason = escape_for_terminal(&chain(&*error));
         eprintln!("note: calls with an unknown outcome could not be counted: {reason}");
@@ -26,7 +18,7 @@ pub(crate) async fn try_count(common: &Common, schema_version: i64) -> Option<Co
 }
 
 /// Prints a note if any call has an unknown outcome. Errors are ignored, because `explain` and
-/// `redrive` also work with roles, schemas and deployed functions that cannot list calls.
+/// `redrive` also work with roles and stores that cannot list calls.
 pub(crate) async fn print_note(common: &Common, consumer: Option<&str>) {
     if let Ok(count) = count(common, consumer).await
         && count != Count::Exactly(0)

@@ -1,8 +1,8 @@
 //! Implements the `calls` command, which lists and resolves the calls of `once` whose outcome is
 //! unknown.
 
-use crate::connect::connect;
 use crate::error::FunctionError;
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::inspect::{NewResult, replace_result, resolve_call, unknown_calls};
 use serde::{Deserialize, Serialize};
@@ -106,7 +106,7 @@ async fn list_or_resolve(
     until: Instant,
 ) -> Result<CallsAnswer, FunctionError> {
     let schema = &FunctionSettings::from_env()?.schema;
-    let pg = &mut connect(until).await?;
+    let pg = &mut connect(schema, until).await?;
     let (attempt, result) = match &command.resolve {
         Some(CallResolution::Done {
             attempt, result, ..

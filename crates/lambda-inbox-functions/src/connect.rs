@@ -51,19 +51,6 @@ fn is_transient(error: &ConnectError) -> bool {
     }
 }
 
-/// Opens a connection for an operator's command, whose default isolation level is READ COMMITTED.
-/// Several commands wait for a consumer's lock, and must then see what that consumer has written.
-///
-/// # Errors
-/// The same as for [`open`].
-#[cfg(feature = "sqs")]
-pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection> {
-    let mut connection = open(until).await?;
-    let sql = "SET default_transaction_isolation = 'read committed'";
-    await_setup_query(until, connection.execute(sql)).await?;
-    Ok(connection)
-}
-
 /// Connects to the database that is configured in the environment. See [`Connector::from_env`].
 ///
 /// The connection must keep the same server session, because the commands use named prepared
@@ -72,7 +59,7 @@ pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection
 ///
 /// # Errors
 /// Returns [`NoConnection`], whose message never contains the password.
-async fn open(until: Instant) -> Result<PgConnection, NoConnection> {
+pub(crate) async fn open(until: Instant) -> Result<PgConnection, NoConnection> {
     let connector = Connector::from_env()?;
     match connector.pooler() {
         Pooler::None => connect_directly(&connector, until).await,

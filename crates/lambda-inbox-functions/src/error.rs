@@ -10,7 +10,8 @@ use crate::settings::FunctionSettingsError;
 use crate::streams::{RecordsOutliveKeys, StreamUnknown};
 use lambda_inbox_connect::{chain, sqlstate};
 use lambda_inbox_store::{
-    BatchRowsError, GrantError, KeyError, LayoutError, MigrateError, PruneError, ReopenError,
+    BatchRowsError, GrantError, KeyError, LayoutError, MigrateError, OutdatedSchema, PruneError,
+    ReopenError,
 };
 use lambda_runtime::Diagnostic;
 use std::time::Duration;
@@ -65,6 +66,9 @@ pub enum FunctionError {
     /// The function could not connect to the database.
     #[error("cannot use the database")]
     Connect(#[from] NoConnection),
+    /// The tables must be migrated before an operator's command can use them.
+    #[error(transparent)]
+    Outdated(#[from] OutdatedSchema),
     /// The prune itself failed.
     #[error("the prune failed (completed batches stay deleted)")]
     Prune(#[from] PruneError),
@@ -216,6 +220,9 @@ impl From<FunctionError> for Diagnostic {
                 "LambdaInbox.RetentionTooShort"
             }
             FunctionError::Connect(_) => "LambdaInbox.NoConnection",
+            FunctionError::Outdated(_) | FunctionError::Prune(PruneError::Outdated(_)) => {
+                "LambdaInbox.OutdatedSchema"
+            }
             FunctionError::Prune(_) => "LambdaInbox.PruneFailed",
             FunctionError::Migrate(_)
             | FunctionError::TimeOrdered(_)
@@ -245,14 +252,8 @@ fn inspect_advice(error: &sqlx::Error) -> &'static str {
 /// Introduces the error of a `calls` query. The SQL functions' own refusals already name their fix.
 fn calls_advice(error: &sqlx::Error) -> &'static str {
     match sqlstate(error).as_deref() {
-        Some("42883" | "3F000") => {
-            "calls need schema version 26, and to change a call that is already done you must \
-             migrate to schema version 27, so run the migrate function, or `inboxctl migrate`"
-        }
         Some("22P02") => "pass the UUID in the ATTEMPT column of `inboxctl calls`",
-        Some("22023") => {
-            "nothing was changed: the result exceeds 256 KiB, or 512 bytes before schema version 27"
-        }
+        Some("22023") => "nothing was changed: the result exceeds 256 KiB",
         Some("55000") => "nothing was changed, and the call may have been resolved earlier",
         Some("55006" | "P0002" | "42501") => "nothing was changed",
         _ => "the query failed; `inboxctl calls` shows which calls are still unresolved",
@@ -286,11 +287,6 @@ pub(crate) fn parse_duration_field(
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ParkedError {
-    /// The schema is too old to have a table for parked records.
-    #[error(
-        "there is no table for parked records yet: run the migrate function, or `inboxctl migrate`"
-    )]
-    NoTable,
     /// A statement failed.
     #[error(
         "the parked records cannot be used; if the role lacks privileges on their table, run the \
@@ -341,11 +337,6 @@ pub enum ParkedError {
         "nothing was changed: {0:?} is parked or due, and only a failing or stored record can be skipped; see `inboxctl parked list`"
     )]
     NothingToSkip(String),
-    /// The schema is older than version 17, which skipping requires.
-    #[error(
-        "nothing was changed: the tables are too old to skip a record; run the migrate function, or `inboxctl migrate`"
-    )]
-    TooOldToSkip,
 }
 
 #[cfg(feature = "sqs")]

@@ -140,11 +140,3 @@ async fn is_encrypted(connection: &mut PgConnection) -> Result<bool, sqlx::Error
     let row = sqlx::raw_sql(sql).fetch_one(connection).await?;
     sqlx::Row::try_get(&row, 0)
 }
-
-/// The former name of [`ConnectionFacts`].
-#[deprecated(note = "renamed to `ConnectionFacts`")]
-pub type Way = ConnectionFacts;
-
-/// The former name of [`MissingPrivileges`].
-#[deprecated(note = "renamed to `MissingPrivileges`")]
-pub type Lacking = MissingPrivileges;

@@ -1,8 +1,8 @@
 //! Implements the `status` and `failures` commands, which inspect the inbox, and the `forget`
 //! command, which deletes a key.
 
-use crate::connect::connect;
 use crate::error::{FunctionError, parse_duration_field, query_with_deadline};
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::Consumer;
 use lambda_inbox_store::inspect;
@@ -68,7 +68,7 @@ pub struct Forget {
 
 pub(crate) async fn status(_: StatusRequest, until: Instant) -> Result<Status, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let work = inspect::status(&mut connection, &schema, STATEMENT_TIMEOUT);
     query_with_deadline(until, work).await
 }
@@ -85,7 +85,7 @@ pub(crate) async fn failures(
     let since = since.transpose()?;
     let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
     let consumer = command.consumer.as_deref();
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let work = inspect::failures(
         &mut connection,
         &schema,
@@ -100,7 +100,7 @@ pub(crate) async fn failures(
 pub(crate) async fn forget(command: Forget, until: Instant) -> Result<Forgotten, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
     let consumer = Consumer::new(command.consumer).map_err(FunctionError::Consumer)?;
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let work = inspect::forget(
         &mut connection,
         &schema,
@@ -121,23 +121,3 @@ pub(crate) async fn forget(command: Forget, until: Instant) -> Result<Forgotten,
     }
     Ok(forgotten)
 }
-
-/// The former name of [`StatusRequest`].
-#[deprecated(note = "renamed to `StatusRequest`")]
-pub type AskStatus = StatusRequest;
-
-/// The former name of [`FailuresRequest`].
-#[deprecated(note = "renamed to `FailuresRequest`")]
-pub type AskFailures = FailuresRequest;
-
-/// The former name of [`ProcessedKey`].
-#[deprecated(note = "renamed to `ProcessedKey`")]
-pub type BookedKey = ProcessedKey;
-
-/// The former name of [`FailedAttempt`].
-#[deprecated(note = "renamed to `FailedAttempt`")]
-pub type FailedTry = FailedAttempt;
-
-/// The former name of [`OutboxMessageStatus`].
-#[deprecated(note = "renamed to `OutboxMessageStatus`")]
-pub type OutboxFate = OutboxMessageStatus;

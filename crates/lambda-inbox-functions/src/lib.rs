@@ -60,6 +60,8 @@ mod reopen;
 mod retention_check;
 #[cfg(feature = "sqs")]
 mod schedule;
+#[cfg(feature = "sqs")]
+mod session;
 mod settings;
 #[cfg(feature = "sqs")]
 mod sqs;
@@ -102,16 +104,3 @@ pub use streams::{RecordsOutliveKeys, StreamUnknown};
 pub use redrive::{IsDone, RedriveDetails, RedriveInput, redrive};
 #[doc(hidden)]
 pub use {migrate::Migrate, prune_input::Overrides};
-
-/// The former name of [`RetentionTooShort`].
-#[deprecated(note = "renamed to `RetentionTooShort`")]
-pub type TooShort = RetentionTooShort;
-
-/// The former name of [`check_retention`].
-///
-/// # Errors
-/// The same as for [`check_retention`].
-#[deprecated(note = "renamed to `check_retention`")]
-pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), RetentionTooShort> {
-    check_retention(retention, lifetimes)
-}

@@ -1,12 +1,14 @@
 //! Implements the outbox commands. `relay` sends the messages that are due, and `outbox` retries,
 //! skips or resends individual messages.
 
-use crate::connect::{connect, connect_with_retries};
+use crate::connect::connect_with_retries;
 use crate::error::{FunctionError, parse_duration_field};
 use crate::metrics;
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox::outbox::{Relayed, relay as send_all, relay_to};
 use lambda_inbox_store::Schema;
+use lambda_inbox_store::inspect::start_session;
 use lambda_inbox_store::outbox::{Decision, Unsent, backlog, decide, unsent};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -57,6 +59,8 @@ pub(crate) async fn send_due(
     let until = until.min(Instant::now() + RELAY_TIMEOUT);
     let mut connection = connect_with_retries(until).await?;
     let work = async {
+        let session = start_session(&mut connection, schema).await;
+        session.map_err(FunctionError::Outbox)??;
         let relayed = match destinations {
             Some(destinations) => relay_to(&mut connection, schema, destinations, until).await?,
             None => send_all(&mut connection, schema, until).await?,
@@ -151,7 +155,7 @@ pub(crate) async fn outbox(
         true => None,
         false => Some(command.retry.as_slice()),
     };
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let work = async {
         let skipped = decide(&mut connection, &schema, Decision::Skip(&command.skip)).await?;
         let retried = decide(&mut connection, &schema, Decision::Retry(retry_ids)).await?;

@@ -1,8 +1,8 @@
 //! The read-only queries that `inboxctl ui` needs in addition to the other commands. This module is
 //! not stable.
 
-use crate::connect::connect;
 use crate::error::{FunctionError, query_with_deadline};
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::inspect::{self, Bars, ProcessedKey};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ pub enum Overview {
 
 pub(crate) async fn overview(command: Overview, until: Instant) -> Result<Value, FunctionError> {
     let schema = &FunctionSettings::from_env()?.schema;
-    let pg = &mut connect(until).await?;
+    let pg = &mut connect(schema, until).await?;
     let timeout = STATEMENT_TIMEOUT;
     Ok(match command {
         Overview::Activity(bars) => {

@@ -1,8 +1,8 @@
 //! Recreates a daily partition that the prune has dropped, so that the time-ordered table accepts
 //! messages from that day again.
 
-use crate::connect::connect;
 use crate::error::FunctionError;
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::reopen_day;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub struct Reopened {
 
 pub(crate) async fn reopen(command: Reopen, until: Instant) -> Result<Reopened, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let created = timeout_at(until, reopen_day(&mut connection, &schema, &command.day)).await;
     let created = created.map_err(|_| FunctionError::OutOfTime)??;
     if created {

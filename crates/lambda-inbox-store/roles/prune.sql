@@ -56,30 +56,19 @@ BEGIN
         -- The same role sends what consumers have left in the outbox.
         GRANT SELECT, UPDATE (status, due_at, refusals, error, done_at), DELETE ON lambda_inbox.outbox
             TO "lambda_inbox_prune";
-        IF to_regprocedure('lambda_inbox.prune_figures(text[])') IS NOT NULL THEN
-            GRANT EXECUTE ON FUNCTION lambda_inbox.prune(text[], interval, interval, integer, text),
-                lambda_inbox.prune_log(text, interval, text[], integer, text)
-            TO "lambda_inbox_prune";
-        END IF;
+        GRANT EXECUTE ON FUNCTION lambda_inbox.prune(text[], interval, interval, integer, text),
+            lambda_inbox.prune_log(text, interval, text[], integer, text)
+        TO "lambda_inbox_prune";
         -- New partitions get the trigger. Everybody may use its function, unless that has been revoked.
         GRANT EXECUTE ON FUNCTION lambda_inbox.refuse_other_commits() TO "lambda_inbox_prune";
         -- The redrive deletes a booked letter only if its key is on disk.
-        IF to_regprocedure('lambda_inbox.flush()') IS NOT NULL THEN
-            GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_prune";
-        END IF;
+        GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_prune";
         -- People list parked records, have them run again, skip them, or drop them.
-        IF to_regclass('lambda_inbox.inbox_parked') IS NOT NULL THEN
-            GRANT SELECT, UPDATE (status), DELETE ON lambda_inbox.inbox_parked TO "lambda_inbox_prune";
-        END IF;
-        IF to_regprocedure('lambda_inbox.lane_of(text, text)') IS NOT NULL THEN
-            GRANT UPDATE (reason, running_until, last_commit, strikes, runs_alone, stops_retry) ON lambda_inbox.inbox_parked
-                TO "lambda_inbox_prune";
-        END IF;
+        GRANT SELECT, UPDATE (status, reason, running_until, last_commit, strikes, runs_alone, stops_retry), DELETE
+            ON lambda_inbox.inbox_parked TO "lambda_inbox_prune";
         -- The redrive asks who reads a queue, and the doctor compares sequences with their tables.
-        IF to_regclass('lambda_inbox.inbox_retention') IS NOT NULL THEN
-            GRANT SELECT ON lambda_inbox.inbox_reader, lambda_inbox.outbox_position, lambda_inbox.inbox_parked_position_seq
-                TO "lambda_inbox_prune";
-        END IF;
+        GRANT SELECT ON lambda_inbox.inbox_reader, lambda_inbox.outbox_position, lambda_inbox.inbox_parked_position_seq
+            TO "lambda_inbox_prune";
         IF to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
             GRANT SELECT, UPDATE (processed_at), DELETE ON lambda_inbox.inbox_by_time TO "lambda_inbox_prune";
         END IF;

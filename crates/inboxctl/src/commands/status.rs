@@ -40,7 +40,7 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
         let parked = parked::try_look_up(common, None, None)
             .await
             .map(|parked| parked.counts);
-        let unknown_calls = unknown_calls::try_count(common, answer.schema_version).await;
+        let unknown_calls = unknown_calls::try_count(common).await;
         if common.json {
             let answer = WithParked { answer, parked };
             print::json(&WithCalls {

@@ -26,7 +26,7 @@ use lambda_inbox_functions::examine::{Examine, Facts};
 use model::deployment::Deployment;
 use output::pull_request;
 use report::Report;
-use servers::{calls, database, parked, redis};
+use servers::{connection, database, redis};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -173,7 +173,7 @@ impl Doctor {
         for deployment in &deployments {
             let findings = rules::redis::check_caches(deployment, redis_url.is_some());
             report.findings.extend(findings);
-            let connections_max = facts.as_ref().and_then(database::connections_max);
+            let connections_max = facts.as_ref().and_then(connection::connections_max);
             report.add(rules::check_connections(deployment, connections_max));
             if let Some(facts) = &facts {
                 let reaches_sqs = facts.way.reaches_sqs.filter(|_| common.function.is_some());
@@ -184,9 +184,7 @@ impl Doctor {
             .iter()
             .flat_map(|deployment| &deployment.functions);
         if let Some(facts) = &facts {
-            report.add(database::check(facts, common.function.is_none()));
-            report.add(parked::check(common).await);
-            report.add(calls::check(common, &facts.database).await);
+            report.add(database::check(common, facts).await);
         } else if let Some(error) = database_error {
             report.not_checked.push(format!("the database: {error}"));
             report.failed_requests.push(error);

@@ -194,21 +194,6 @@ async fn status_reports_only_calls_that_have_ended_and_stops_counting() {
 }
 
 #[tokio::test]
-async fn tables_of_version_25_need_a_migration_for_calls_but_not_for_status() {
-    let mut world = World::migrated().await;
-    let downgrade = "DROP FUNCTION lambda_inbox.unknown_calls, lambda_inbox.resolve_call; \
-                     DROP TABLE lambda_inbox.inbox_call; DELETE FROM lambda_inbox.migration WHERE version > 25";
-    world.sql(downgrade).await;
-    for line in ["calls".to_owned(), format!("calls done {ENDED} --yes")] {
-        let said = world.line(&line).failed(3);
-        assert!(said.contains("inboxctl migrate"), "{said}");
-    }
-    let status = world.line("status --json");
-    assert_eq!(status.log, "");
-    assert_eq!(status.json()["unknown_calls"], Value::Null);
-}
-
-#[tokio::test]
 async fn an_older_function_must_be_upgraded_for_calls_but_not_for_status() {
     let (world, lambda) = (world().await, MockServer::start().await);
     let message =
@@ -353,23 +338,6 @@ async fn a_missing_result_is_supplied_and_only_replace_overwrites_one() {
         assert!(said.contains(text) && !said.contains("ch_"), "{said}");
         assert_eq!(world.redeliver_order().await["result"], stored);
     }
-}
-
-#[tokio::test]
-async fn version_26_resolves_calls_but_needs_a_migration_for_long_or_replaced_results() {
-    let mut world = world().await;
-    let functions = include_str!("../../../lambda-inbox-store/migrations/0026_calls.sql");
-    world.sql(functions).await;
-    world.sql("DROP FUNCTION lambda_inbox.replace_result").await;
-    let done = |result: &str| world.line(&format!("calls done {ENDED} --yes --result {result}"));
-    let said = done(&"ch_".repeat(171)).failed(3);
-    assert!(
-        said.contains("512 bytes") && !said.contains("ch_"),
-        "{said}"
-    );
-    done("ch_1").good();
-    let said = done("ch_2 --replace").failed(3);
-    assert!(said.contains("migrate to schema version 27"), "{said}");
 }
 
 #[tokio::test]

@@ -84,41 +84,6 @@ async fn each_fault_of_a_database_is_found_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn older_tables_get_a_warning_if_the_release_supports_them() {
-    for (version, severity) in [(18, "warning"), (17, "error")] {
-        let mut world = World::empty().await;
-        let folder = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../lambda-inbox-store/migrations"
-        );
-        let files = std::fs::read_dir(folder)
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-            .filter(|path| path.extension() == Some("sql".as_ref()));
-        let files = std::collections::BTreeSet::from_iter(files);
-        world.sql("CREATE SCHEMA lambda_inbox").await;
-        for file in files.iter().take(version) {
-            world.sql(&std::fs::read_to_string(file).unwrap()).await;
-        }
-        let report = world.run(DOCTOR).json_whatever_the_code();
-        let findings = report["findings"].as_array().unwrap().iter();
-        let found =
-            Vec::from_iter(findings.map(|it| (it["code"].as_str(), it["severity"].as_str())));
-        assert_eq!(
-            found,
-            [(Some("migrations-missing"), Some(severity))],
-            "{report}"
-        );
-        assert!(
-            report["not_checked"]
-                .to_string()
-                .contains("columns and indexes"),
-            "{report}"
-        );
-    }
-}
-
-#[tokio::test]
 async fn a_slower_key_and_a_missing_index_are_found_with_the_statements_to_paste() {
     let mut world = World::migrated().await;
     let fault = "ALTER TABLE lambda_inbox.inbox DROP CONSTRAINT inbox_pkey, ADD PRIMARY KEY (consumer, source, message_id); \

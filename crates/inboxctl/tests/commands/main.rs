@@ -20,6 +20,7 @@ mod letters;
 mod load;
 mod oldest_unsent;
 mod other_servers;
+mod outdated;
 mod parked;
 mod parking;
 mod questions;

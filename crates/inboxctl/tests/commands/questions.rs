@@ -191,7 +191,7 @@ async fn a_uuid_is_found_however_it_is_typed_and_another_id_only_as_it_is() {
 }
 
 #[tokio::test]
-async fn status_and_explain_answer_on_tables_of_version_2() {
+async fn status_and_explain_answer_on_migrated_tables_of_version_2() {
     for dump in [
         include_str!("../../../lambda-inbox/tests/formats/2.sql"),
         include_str!("../../../lambda-inbox/tests/formats/2-without-partitions.sql"),
@@ -199,8 +199,9 @@ async fn status_and_explain_answer_on_tables_of_version_2() {
         let mut world = World::empty().await;
         world.sql(dump).await;
         world.key("billing", "order", "order-7").await;
+        world.line("migrate --yes").good();
         let status = world.run(&["status"]).good();
-        assert!(status.contains("schema version 2"), "{status}");
+        assert!(status.contains("billing"), "{status}");
         let story = world.run(&["explain", "order-7"]).good();
         assert!(story.contains("billing processed it"), "{story}");
     }

@@ -2,7 +2,7 @@
 
 use crate::support::{World, with_aws};
 use serde_json::{Value, json};
-use sqlx::{AssertSqlSafe, ConnectOptions};
+use sqlx::AssertSqlSafe;
 use wiremock::matchers::any;
 use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
@@ -205,44 +205,4 @@ async fn a_function_whose_time_has_ended_is_called_again_with_its_cursor() {
     )
     .good();
     assert!(told.starts_with("6 records will run again"), "{told}");
-}
-
-#[tokio::test]
-async fn tables_of_version_10_take_each_command_but_skip() {
-    let mut world = World::empty().await;
-    let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../lambda-inbox-store");
-    let files = std::fs::read_dir(format!("{store}/migrations")).unwrap();
-    let mut files = Vec::from_iter(files.map(|it| it.unwrap().path()));
-    files.retain(|path| path.extension() == Some("sql".as_ref()));
-    files.sort();
-    files.truncate(10);
-    files.push(format!("{store}/roles/prune.sql").into());
-    let role = world.database.create_role(&[]).await.unwrap();
-    world.sql("CREATE SCHEMA lambda_inbox").await;
-    for file in files {
-        let sql = std::fs::read_to_string(file).unwrap();
-        world
-            .sql(&sql.replace("lambda_inbox_prune", role.get_username()))
-            .await;
-    }
-    world.sql("SELECT lambda_inbox.note_failure('sales', gen_random_uuid(), 'rabbitmq', id, id, NULL, 'bad', '{}', true, 0) \
-               FROM unnest('{a1,a2}'::bytea[]) AS id").await;
-    let url = role.to_url_lossy();
-    let run = |line: &str| {
-        let words = Vec::from_iter(["parked", "--yes"].into_iter().chain(line.split(' ')));
-        world.run_with(&words, &[("DATABASE_URL", url.as_str())])
-    };
-    assert!(run("skip a1").failed(3).contains("inboxctl migrate"));
-    for line in [
-        "list",
-        "show a1",
-        "retry a1",
-        "drop a1",
-        "retry --consumer sales --all",
-    ] {
-        run(line).good();
-    }
-    assert_eq!(world.rows_with("status = 'due'").await, "a2");
-    run("drop --consumer sales --all").good();
-    assert_eq!(world.rows_with("true").await, "");
 }

@@ -8,8 +8,8 @@ mod search;
 pub use list::{Listed, list};
 pub use search::{Letter, Queues, search_queues};
 
-use crate::connect::connect;
 use crate::error::{FunctionError, query_with_deadline};
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox::BoxError;
 use lambda_inbox::sqs::Queue;
@@ -88,7 +88,7 @@ pub(crate) async fn explain(
     until: Instant,
 ) -> Result<Explanation, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
-    let mut connection = connect(until).await?;
+    let mut connection = connect(&schema, until).await?;
     let scan_timeout = Duration::from_secs(command.seconds.unwrap_or(SCAN_SECONDS_DEFAULT).max(1));
     let consumer = command.consumer.as_deref();
     let work = inspect::explain(

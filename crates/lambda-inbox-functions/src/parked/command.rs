@@ -22,7 +22,6 @@ pub enum ParkedCommand {
     /// failed
     Drop(ParkedSelection),
     /// Returns the summary of parked records that `status` and `explain` include in their output.
-    /// If the schema is too old to support parking, the response is empty instead of an error.
     #[cfg_attr(feature = "clap", command(skip))]
     Glance(ParkedSummaryRequest),
     /// Park failing or stored records, so that they stop blocking their groups
@@ -148,8 +147,7 @@ pub struct ParkedAnswer {
     /// The position to continue from, if the function ran out of time during a command with `all`.
     /// Send the command again with this value as [`ParkedSelection::after`].
     pub next: Option<i64>,
-    /// The time of each consumer's last commit, if any. Only `list` fills this map, and only on
-    /// schema version 17 or later.
+    /// The time of each consumer's last commit, if any. Only `list` fills this map.
     #[serde(default)]
     pub last_commits: BTreeMap<String, Option<String>>,
 }

@@ -4,8 +4,8 @@
 
 mod command;
 
-use crate::connect::connect;
 use crate::error::FunctionError;
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::inspect::{self, Change, ParkedFilter};
 use lambda_inbox_store::{Consumer, Retention, Schema};
@@ -34,7 +34,7 @@ pub(crate) async fn parked(
     let FunctionSettings {
         schema, retention, ..
     } = FunctionSettings::from_env()?;
-    let connection = connect(until).await?;
+    let connection = connect(&schema, until).await?;
     let mut table = ParkedTable {
         connection,
         schema,
@@ -55,13 +55,6 @@ struct ParkedTable {
 
 impl ParkedTable {
     async fn run(&mut self, command: &ParkedCommand) -> Result<ParkedAnswer, ParkedError> {
-        if !inspect::has_parked_table(&mut self.connection, &self.schema, STATEMENT_TIMEOUT).await?
-        {
-            let is_glance = matches!(command, ParkedCommand::Glance(_));
-            return is_glance
-                .then(ParkedAnswer::default)
-                .ok_or(ParkedError::NoTable);
-        }
         Ok(match command {
             ParkedCommand::List(list) => self.list(list).await?,
             ParkedCommand::Show(show) => {
@@ -80,28 +73,16 @@ impl ParkedTable {
         })
     }
 
-    /// Returns whether the table supports the `stored` status, in which the inbox retries a record
-    /// automatically. That status was added in schema version 17.
-    async fn supports_stored_status(&mut self) -> sqlx::Result<bool> {
-        inspect::can_store_records(&mut self.connection, &self.schema, STATEMENT_TIMEOUT).await
-    }
-
     async fn list(&mut self, list: &List) -> sqlx::Result<ParkedAnswer> {
         let limit = list.limit.unwrap_or(LIMIT_DEFAULT);
         let mut answer = self
             .count_and_list(record_filter(&list.consumer, &[]), limit, false)
             .await?;
-        if self.supports_stored_status().await? {
-            for counts in answer.counts.chunk_by(|a, b| a.consumer == b.consumer) {
-                let name = &counts[0].consumer;
-                let last_commit = inspect::last_commit(
-                    &mut self.connection,
-                    &self.schema,
-                    name,
-                    STATEMENT_TIMEOUT,
-                );
-                answer.last_commits.insert(name.clone(), last_commit.await?);
-            }
+        for counts in answer.counts.chunk_by(|a, b| a.consumer == b.consumer) {
+            let name = &counts[0].consumer;
+            let last_commit =
+                inspect::last_commit(&mut self.connection, &self.schema, name, STATEMENT_TIMEOUT);
+            answer.last_commits.insert(name.clone(), last_commit.await?);
         }
         Ok(answer)
     }
@@ -166,9 +147,6 @@ impl ParkedTable {
         let is_all = choice.all && choice.consumer.is_some() && choice.ids.is_empty();
         if !is_all && (choice.all || choice.ids.is_empty()) {
             return Err(ParkedError::NoChoice);
-        }
-        if change == Change::Skip && !self.supports_stored_status().await? {
-            return Err(ParkedError::TooOldToSkip);
         }
         let mut row_ids = Vec::new();
         for id in &choice.ids {
@@ -346,11 +324,3 @@ fn record_filter<'a>(consumer: &'a Option<String>, ids: &'a [String]) -> ParkedF
         ..ParkedFilter::default()
     }
 }
-
-/// The former name of [`ParkedSelection`].
-#[deprecated(note = "renamed to `ParkedSelection`")]
-pub type Choice = ParkedSelection;
-
-/// The former name of [`ParkedSummaryRequest`].
-#[deprecated(note = "renamed to `ParkedSummaryRequest`")]
-pub type Glance = ParkedSummaryRequest;

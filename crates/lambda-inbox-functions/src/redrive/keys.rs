@@ -2,8 +2,8 @@
 //! messages, so the lookup must be safe even if the operator has passed the wrong consumer name.
 
 use super::message::{is_from_outbox, original_id};
-use crate::connect::connect;
 use crate::error::FunctionError::{self, Lookup};
+use crate::session::connect;
 use crate::settings::FunctionSettings;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::BoxFuture;
@@ -73,7 +73,7 @@ impl<'a> KeyLookup<'a> {
         queue: &str,
         until: Instant,
     ) -> Result<(), FunctionError> {
-        let connection = self.connection.insert(connect(until).await?);
+        let connection = self.connection.insert(connect(&self.schema, until).await?);
         let arn = Address::parse(queue)
             .map(|address| address.arn())
             .unwrap_or_default();

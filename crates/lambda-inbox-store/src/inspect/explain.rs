@@ -174,7 +174,7 @@ impl Inspector<'_> {
     /// Returns an explanation with only the fields that are cheap to query: the time, the outbox
     /// message, and whether the failure log is used.
     async fn start_explanation(&mut self, id: &str) -> sqlx::Result<Explanation> {
-        let outbox = self.outbox_or_empty().await?;
+        let outbox = self.schema.table("outbox");
         let uuid_condition = "?2 ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'";
         let columns = outbox_columns();
         let sql = format!(

@@ -5,8 +5,8 @@
 //! transactions, generally with a statement timeout. To stay fast on large tables, they use an
 //! index or read a bounded number of rows.
 //!
-//! Only [`forget()`], [`change_parked`], [`retry_parked`], [`drop_parked`], [`resolve_call`] and
-//! [`replace_result`] change data.
+//! Only [`forget()`], [`change_parked`], [`resolve_call`] and [`replace_result`] change data. Only
+//! [`examine()`] reads every schema version. Call [`start_session`] before the other queries.
 
 mod activity;
 pub(crate) mod by_id;
@@ -26,6 +26,7 @@ mod privileges;
 mod row_security;
 mod search;
 mod sequences;
+mod session;
 mod status;
 
 pub use by_id::ProcessedKey;
@@ -40,13 +41,13 @@ pub use forget::{Forgotten, forget};
 pub use isolation::{IsolationDefaults, RoleIsolation};
 pub use load::Load;
 pub use owners::{PARTITION_OWNERS, WRONG_OWNERS};
-pub use parked::change::{Changed, change_parked, drop_parked, retry_parked};
+pub use parked::change::{Changed, change_parked};
 pub use parked::list::{
-    Change, ParkedCount, ParkedFilter, ParkedRecord, can_store_records, count_parked,
-    has_parked_table, last_commit, parked,
+    Change, ParkedCount, ParkedFilter, ParkedRecord, count_parked, last_commit, parked,
 };
 pub use privileges::MissingPrivileges;
 pub use row_security::{CONDITIONAL_PRUNE_POLICY, NO_PRUNE_POLICY};
+pub use session::start_session;
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 // These exist for `inboxctl ui`, and are not stable.
 #[doc(hidden)]
@@ -59,8 +60,8 @@ pub use {
 use crate::prune::sql::INDEX_ORDER_SETTINGS;
 use crate::schema::Schema;
 use crate::sql::literal::Arguments;
+use crate::sql::milliseconds;
 use crate::sql::template::Template;
-use crate::sql::{has_table, milliseconds};
 use serde::de::DeserializeOwned;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
@@ -119,18 +120,6 @@ impl<'a> Inspector<'a> {
         let table = self.schema.table(name);
         let sql = format!("SELECT has_table_privilege(to_regclass('{table}'), 'SELECT')");
         Ok(self.fetch_value(sql).await?.unwrap_or(false))
-    }
-
-    /// Returns a FROM item for the outbox. If the table is missing, as it is before schema version
-    /// 4, the item is an empty relation.
-    async fn outbox_or_empty(&mut self) -> sqlx::Result<String> {
-        let outbox = self.schema.table("outbox");
-        Ok(match has_table(self.connection, &outbox).await? {
-            true => outbox,
-            false => "json_to_recordset('[]') AS outbox (id uuid, destination text, group_id text, status text, \
-                      published_at timestamptz, due_at timestamptz, done_at timestamptz, refusals int, error text)"
-                .to_owned(),
-        })
     }
 }
 

@@ -6,7 +6,6 @@ use super::status::COUNT_MAX;
 use super::{Inspector, format_utc_sql, query_one};
 use crate::outbox::{Unsent, unsent_with_limits};
 use crate::schema::{Layout, Schema};
-use crate::sql::has_table;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;
@@ -49,9 +48,6 @@ pub async fn waiting(
     timeout: Duration,
 ) -> sqlx::Result<Waiting> {
     let outbox = schema.table("outbox");
-    if !has_table(connection, &outbox).await? {
-        return Ok(Waiting::default());
-    }
     let sql = format!(
         "SELECT destination, count(*) FILTER (WHERE status = 'waiting') AS waiting, \
            count(*) FILTER (WHERE status = 'parked') AS parked, {} AS oldest_at \
@@ -102,9 +98,6 @@ pub async fn published(
 ) -> sqlx::Result<Published> {
     let inbox = schema.table("inbox");
     let outbox = schema.table("outbox");
-    if !has_table(connection, &outbox).await? {
-        return Ok(Published::default());
-    }
     let (key_row, arguments) = key_row_sql(schema, key);
     let began_at_sql = "(SELECT processed_at FROM booked)";
     // Check whether the transaction committed any other key, which would have the same

@@ -89,10 +89,6 @@ const PRUNE_PRIVILEGES: &[(&str, &str)] = &[
     ("SELECT", "inbox_by_time"),
     ("UPDATE (processed_at)", "inbox_by_time"),
     ("DELETE", "inbox_by_time"),
-];
-
-/// The additional privileges of the prune's role from schema version 20 on.
-const PRUNE_PRIVILEGES_SINCE_VERSION_20: &[(&str, &str)] = &[
     ("SELECT", "inbox_reader"),
     ("SELECT", "outbox_position"),
     ("SELECT", "inbox_parked_position_seq"),
@@ -106,12 +102,8 @@ pub(super) async fn missing_privileges(
     duty: Duty,
 ) -> sqlx::Result<Option<MissingPrivileges>> {
     let (duty_name, required) = match duty {
-        Duty::Consumer | Duty::PooledConsumer(_) => ("consumer", CONSUMER_PRIVILEGES.to_vec()),
-        Duty::Prune if inspector.can_read("inbox_retention").await? => (
-            "operate",
-            [PRUNE_PRIVILEGES, PRUNE_PRIVILEGES_SINCE_VERSION_20].concat(),
-        ),
-        Duty::Prune => ("operate", PRUNE_PRIVILEGES.to_vec()),
+        Duty::Consumer | Duty::PooledConsumer(_) => ("consumer", CONSUMER_PRIVILEGES),
+        Duty::Prune => ("operate", PRUNE_PRIVILEGES),
     };
     let arguments = Arguments::default()
         .text(Some(role))

@@ -6,10 +6,9 @@ use super::{Inspector, format_utc_sql, query_one};
 use crate::outbox::oldest_published_at_sql;
 use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Layout, Schema, time_ordered_table};
+use crate::sql::fetch;
 use crate::sql::literal::Arguments;
 use crate::sql::template::Template;
-use crate::sql::{fetch, has_table};
-use crate::tables::script::version_sql;
 use crate::tables::time_ordered;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -122,9 +121,7 @@ pub async fn status(
         consumers.push(row.into_status(&mut inspector).await?);
     }
     consumers.sort_by(|a, b| (&a.consumer, &a.layout).cmp(&(&b.consumer, &b.layout)));
-    let has_migration_table = has_table(inspector.connection, &schema.table("migration")).await?;
-    let outbox = inspector.outbox_or_empty().await?;
-    let sql = summary_sql(schema, &version_sql(schema, has_migration_table), &outbox);
+    let sql = summary_sql(schema);
     let summary: Summary = query_one(connection, timeout, sql, &Arguments::default()).await?;
     // Waiting and parked messages share one row limit, so if it was reached, both counts are lower
     // bounds.
@@ -160,14 +157,15 @@ struct Summary {
 
 /// Returns a query for the current time, the schema's version, the recent failures and the outbox's
 /// backlog.
-fn summary_sql(schema: &Schema, version_query: &str, outbox: &str) -> String {
+fn summary_sql(schema: &Schema) -> String {
+    let outbox = schema.table("outbox");
     let log_used_condition = is_log_used_sql(schema);
     let schema = schema.quoted();
     let row_limit = COUNT_MAX + 1;
     // The row limit rarely cuts off parked messages. Their `due_at` no longer advances, so they
     // come first in `due_at` order.
     format!(
-        "SELECT {} AS now, coalesce(({version_query}), 0) AS schema_version, \
+        "SELECT {} AS now, (SELECT coalesce(max(version), 0) FROM {schema}.migration) AS schema_version, \
            (SELECT coalesce(json_agg(f), '[]') FROM (\
              SELECT consumer, outcome, count(*) FROM (\
                SELECT consumer, outcome FROM {schema}.inbox_failure WHERE failed_at > now() - interval '1 hour' \
@@ -179,7 +177,7 @@ fn summary_sql(schema: &Schema, version_query: &str, outbox: &str) -> String {
            FROM (SELECT status FROM {outbox} WHERE done_at IS NULL \
              ORDER BY due_at LIMIT {row_limit}) AS due) AS outbox",
         format_utc_sql("now()"),
-        format_utc_sql(&oldest_published_at_sql(outbox))
+        format_utc_sql(&oldest_published_at_sql(&outbox))
     )
 }
 

@@ -16,30 +16,18 @@ impl Run<'_> {
         if self.pruner.dry_run {
             return Ok(());
         }
-        if self.has_function("prune_results").await? {
-            for consumer in self.retention_params.consumers.clone() {
-                let seconds = self.retention_params.seconds_for(&consumer);
-                self.delete_results("prune_results", Some(vec![consumer]), seconds)
-                    .await?;
-            }
+        for consumer in self.retention_params.consumers.clone() {
+            let seconds = self.retention_params.seconds_for(&consumer);
+            self.delete_results("prune_results", Some(vec![consumer]), seconds)
+                .await?;
         }
-        if is_time_ordered && self.has_function("prune_calls").await? {
+        if is_time_ordered {
             let consumers = self.retention_params.pruned_consumers();
             let seconds = self.retention_params.longest_seconds();
             self.delete_results("prune_calls", consumers, seconds)
                 .await?;
         }
         Ok(())
-    }
-
-    /// Schemas before version 26 lack `prune_calls`, and those before 28 lack `prune_results`.
-    async fn has_function(&mut self, function: &str) -> Result<bool, EarlyExit> {
-        let found = sqlx::query_scalar("SELECT to_regproc($1) IS NOT NULL")
-            .persistent(false)
-            .bind(format!("{}.{function}", self.schema.quoted()))
-            .fetch_one(&mut *self.connection)
-            .await;
-        found.map_err(|error| self.classify_error(error))
     }
 
     /// Calls `function` in one transaction after another, until a batch is not full.

@@ -2,14 +2,12 @@
 //! Deployments that share a schema may have different retentions, so a prune that covers all
 //! consumers reads these declarations to avoid deleting another deployment's keys early.
 //!
-//! The rules are in `migrations/0020_retentions.sql`. In a schema older than version 20, nothing is
-//! recorded.
+//! The rules are in `migrations/0020_retentions.sql`.
 
 use super::report::ParkedBacklog;
 use super::retention::GRACE;
 use super::run::Run;
 use super::sql;
-use crate::sql::has_table;
 use crate::tables::ddl::commit_or_roll_back;
 use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
 use serde::Deserialize;
@@ -40,9 +38,6 @@ impl Run<'_> {
     async fn read_and_declare_retentions(&mut self) -> sqlx::Result<()> {
         let table = self.schema.table("inbox_retention");
         let pruned_consumers = self.retention_params.pruned_consumers();
-        if !has_table(self.connection, &table).await? {
-            return Ok(());
-        }
         if pruned_consumers.is_none() {
             // A consumer without a declaration is listed too, because its results may outlast its keys.
             let sql = format!(

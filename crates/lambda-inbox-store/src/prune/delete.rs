@@ -8,7 +8,6 @@ use super::report::{ConsumerPruned, Stopped, TablePruned};
 use super::retention::GRACE;
 use super::run::{EarlyExit, Run};
 use super::sql;
-use crate::sql::has_table;
 use crate::tables::ddl::commit_or_roll_back;
 use crate::tables::partitions::is_timeout_or_deadlock;
 use serde::Deserialize;
@@ -75,7 +74,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Deletes expired rows from the failure log and the outbox, if these tables exist.
+    /// Deletes expired rows from the failure log and the outbox.
     pub(super) async fn prune_failure_log_and_outbox(&mut self) -> Result<(), EarlyExit> {
         let retention_seconds = self.retention_params.failure_seconds();
         let consumers = self.retention_params.pruned_consumers();
@@ -83,28 +82,23 @@ impl Run<'_> {
             let (pruned, result) = self
                 .prune_table("inbox_failure", consumers, retention_seconds)
                 .await;
-            self.report.failures = pruned;
+            self.report.failures = Some(pruned);
             result?;
         }
         let retention_seconds = self.retention_params.outbox_seconds();
         let (pruned, result) = self.prune_table("outbox", None, retention_seconds).await;
-        self.report.outbox = pruned;
+        self.report.outbox = Some(pruned);
         result
     }
 
     /// Prunes the failure log or the outbox. Returns the number of deleted rows even if the run
-    /// stops early, or `None` if the table was not found.
+    /// stops early.
     async fn prune_table(
         &mut self,
         table: &str,
         consumers: Option<Vec<String>>,
         retention_seconds: f64,
-    ) -> (Option<TablePruned>, Result<(), EarlyExit>) {
-        match has_table(self.connection, &self.schema.table(table)).await {
-            Ok(true) => {}
-            Ok(false) => return (None, Ok(())),
-            Err(error) => return (None, Err(self.classify_error(error))),
-        }
+    ) -> (TablePruned, Result<(), EarlyExit>) {
         let mut pruned = TablePruned::default();
         let target = Target {
             statement: sql::prune_table_sql(self.schema, table),
@@ -112,7 +106,7 @@ impl Run<'_> {
             retention_seconds,
         };
         let result = self.delete_in_batches(&target, &mut pruned.rows).await;
-        (Some(pruned), result)
+        (pruned, result)
     }
 
     /// Deletes the target's expired rows in batches, oldest first, and adds their number to

@@ -23,7 +23,7 @@ pub use report::{
 };
 pub use retention::{GRACE, Retention};
 
-use crate::schema::Schema;
+use crate::schema::{OutdatedSchema, Schema};
 use crate::tables::partitions::PartitionsError;
 use sqlx::PgConnection;
 use std::time::Duration;
@@ -138,7 +138,10 @@ pub struct BatchRowsError(u32);
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum PruneError {
-    /// The tables are missing or older than version 15, or the role lacks a privilege.
+    /// The tables must be migrated first. Nothing was deleted.
+    #[error(transparent)]
+    Outdated(#[from] OutdatedSchema),
+    /// The tables are missing, or the role lacks a privilege.
     #[error(
         "schema {schema} cannot be pruned: run the migrations, check the schema's name and grant the \
          role USAGE on the schema, SELECT, UPDATE and DELETE on its tables, and EXECUTE on its functions prune and prune_log"

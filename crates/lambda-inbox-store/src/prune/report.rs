@@ -44,15 +44,14 @@ pub struct PruneReport {
     /// The result for the time-ordered table, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ordered: Option<TimeOrderedPruned>,
-    /// The result for the failure log, if it exists.
+    /// The result for the failure log, if the run got that far.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<TablePruned>,
-    /// The result for the outbox's sent and skipped messages, if the outbox exists.
+    /// The result for the outbox's sent and skipped messages, if the run got that far.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outbox: Option<TablePruned>,
     /// The pruned consumers' backlog in `inbox_parked`. If `wrong_name` is set, it also includes
-    /// the consumers that the warning is about. This is `None` if it could not be read, or if the
-    /// schema is older than version 16.
+    /// the consumers that the warning is about. This is `None` if it could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<ParkedBacklog>,
     /// The age of the oldest open transaction that holds back vacuum in this database. Transactions

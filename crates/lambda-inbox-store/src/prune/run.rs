@@ -4,8 +4,8 @@ use super::report::{PruneReport, Stopped};
 use super::retention::RetentionParams;
 use super::sql::INDEX_ORDER_SETTINGS;
 use super::{PruneError, Pruner};
-use crate::schema::Schema;
-use crate::sql::execute;
+use crate::schema::{OutdatedSchema, Schema};
+use crate::sql::fetch;
 use crate::tables::ddl::{self, LOCK_TIMEOUT, Timeouts, commit_or_roll_back, lock_key_sql};
 use crate::tables::partitions::is_timeout_or_deadlock;
 use crate::tables::time_ordered;
@@ -76,7 +76,7 @@ impl<'a> Run<'a> {
     }
 
     async fn run_steps(&mut self) -> Result<(), EarlyExit> {
-        self.wait_for_other_runs().await?;
+        self.check_schema_and_wait_for_other_runs().await?;
         let synced = self.sync_retentions().await;
         synced.map_err(|error| self.classify_error(error))?;
         let is_time_ordered = time_ordered::exists(self.connection, self.schema).await;
@@ -132,15 +132,19 @@ impl<'a> Run<'a> {
     /// lock. If another run holds the lock for too long, this run stops before it has changed
     /// anything. The lock is transaction-level, so a crash releases it and it never remains in a
     /// pooled session.
-    async fn wait_for_other_runs(&mut self) -> Result<(), EarlyExit> {
+    ///
+    /// The same statement checks the schema's version.
+    async fn check_schema_and_wait_for_other_runs(&mut self) -> Result<(), EarlyExit> {
         self.begin(self.timeouts())
             .await
             .map_err(|error| self.classify_error(error))?;
         let key = lock_key_sql(self.schema, "prune");
-        let sql = format!("SELECT pg_advisory_xact_lock({key})");
-        let locked = execute(self.connection, &sql).await;
+        let is_current = ddl::exists_and_is_current_sql(self.schema);
+        let sql = format!("SELECT {is_current}, pg_advisory_xact_lock({key})");
+        let locked = fetch(self.connection, &sql).await;
         match commit_or_roll_back(self.connection, locked).await {
-            Ok(()) => Ok(()),
+            Ok((true,)) => Ok(()),
+            Ok((false,)) => Err(EarlyExit::Failed(OutdatedSchema.into())),
             Err(error) if is_timeout_or_deadlock(&error) && !self.time_left().is_zero() => {
                 Err(EarlyExit::Stopped(Stopped::AnotherRunner))
             }

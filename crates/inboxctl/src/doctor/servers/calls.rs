@@ -4,11 +4,11 @@ use crate::call::Common;
 use crate::doctor::finding::{Finding, Location, Severity};
 use crate::doctor::report::Report;
 use crate::print::format_count;
-use crate::unknown_calls::{FIRST_SCHEMA_VERSION, count};
+use crate::unknown_calls::count;
 use lambda_inbox_functions::examine::DatabaseFacts;
 use lambda_inbox_functions::inspect::Count;
 
-pub(crate) async fn check(common: &Common, database: &DatabaseFacts) -> Report {
+pub(super) async fn check(common: &Common, database: &DatabaseFacts) -> Report {
     let mut report = Report::default();
     match count(common, None).await {
         Ok(Count::Exactly(0)) => {}
@@ -22,7 +22,6 @@ pub(crate) async fn check(common: &Common, database: &DatabaseFacts) -> Report {
             why: "Unless a call has a check, its message fails until you resolve it.".to_owned(),
             fix: "inboxctl calls   # lists them, and shows how to resolve them".to_owned(),
         }),
-        Err(_) if database.schema_version < Some(FIRST_SCHEMA_VERSION) => {}
         Err(_) => {
             let line =
                 "calls with an unknown outcome: inboxctl calls shows why they cannot be read";

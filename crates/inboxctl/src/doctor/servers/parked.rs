@@ -17,7 +17,7 @@ use std::time::Duration;
 /// that other records succeed.
 const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(900);
 
-pub(crate) async fn check(common: &Common) -> Report {
+pub(super) async fn check(common: &Common) -> Report {
     let mut report = Report::default();
     match common
         .call(&ParkedCommand::Glance(ParkedSummaryRequest::default()))

@@ -1,6 +1,6 @@
 //! Retries, drops or skips rows of `inbox_parked` at an operator's request.
 
-use super::list::{Change, ParkedFilter, SKIPPED_REASON, can_store_records};
+use super::list::{Change, ParkedFilter, SKIPPED_REASON};
 use crate::prune::sql::INDEX_ORDER_SETTINGS;
 use crate::schema::Schema;
 use crate::sql::template::Template;
@@ -30,8 +30,7 @@ pub struct Changed {
     pub next: Option<i64>,
 }
 
-/// Applies `change` to the matching records in one transaction. [`Change::Skip`] needs schema
-/// version 17.
+/// Applies `change` to the matching records in one transaction.
 ///
 /// If `after` is set, this reads only one chunk of the consumer's rows, starting after that
 /// position. Pass 0 for the first chunk.
@@ -74,7 +73,7 @@ pub async fn change_parked(
                reason = CASE WHEN failures = 0 OR status = 'stored' AND last_commit IS NULL THEN {SKIPPED_REASON} ELSE reason END {}",
             where_clause("true")
         ),
-        Change::Retry if can_store_records(connection, schema, timeout).await? => {
+        Change::Retry => {
             end_retry_delay_sql = format!(
                 "UPDATE {table} SET strikes = 0, runs_alone = false {} AND (strikes > 0 OR runs_alone)",
                 where_clause("status = 'stored'")
@@ -87,7 +86,6 @@ pub async fn change_parked(
                 where_clause("status <> 'stored'")
             )
         }
-        Change::Retry => format!("UPDATE {table} SET status = 'due' {}", where_clause("true")),
     };
     let drops_all = change == Change::Drop && filter.ids.is_empty();
     // Take the same advisory lock as the SQL function `take_records`, which reserves records for
@@ -132,32 +130,4 @@ fn overtake_sql(schema: &Schema) -> String {
                AND (p.position < c.position) IS TRUE OFFSET 0) AS earlier \
            WHERE earlier.id NOT IN (SELECT id FROM changed))) RETURNING 1"
     )
-}
-
-/// Retries the matching records in one transaction, and returns how many were queued for a retry.
-///
-/// # Errors
-/// The same as for [`change_parked`].
-pub async fn retry_parked(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    filter: ParkedFilter<'_>,
-    timeout: Duration,
-) -> sqlx::Result<i64> {
-    let changed = change_parked(connection, schema, Change::Retry, filter, None, timeout);
-    Ok(changed.await?.count)
-}
-
-/// Permanently deletes the matching records in one transaction, and returns their number.
-///
-/// # Errors
-/// The same as for [`change_parked`].
-pub async fn drop_parked(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    filter: ParkedFilter<'_>,
-    timeout: Duration,
-) -> sqlx::Result<i64> {
-    let changed = change_parked(connection, schema, Change::Drop, filter, None, timeout);
-    Ok(changed.await?.count)
 }

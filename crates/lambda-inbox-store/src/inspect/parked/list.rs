@@ -3,7 +3,7 @@
 
 use crate::inspect::by_id::id_variants;
 use crate::inspect::status::{COUNT_MAX, Count};
-use crate::inspect::{Inspector, format_utc_sql, query_one, query_rows};
+use crate::inspect::{format_utc_sql, query_one, query_rows};
 use crate::schema::Schema;
 use crate::sql::literal::Arguments;
 use serde::{Deserialize, Serialize};
@@ -145,44 +145,8 @@ pub async fn parked(
     Ok(found)
 }
 
-/// Returns whether the table `inbox_parked` exists. It was added in schema version 10.
-///
-/// # Errors
-/// The database error if the query fails.
-pub async fn has_parked_table(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    timeout: Duration,
-) -> sqlx::Result<bool> {
-    let table = schema.table("inbox_parked");
-    let sql = format!("SELECT to_regclass('{table}') IS NOT NULL");
-    let exists = Inspector::new(connection, schema, timeout)
-        .fetch_value(sql)
-        .await?;
-    Ok(exists.unwrap_or(false))
-}
-
-/// Returns whether the table supports the status `stored`, which needs schema version 17.
-///
-/// # Errors
-/// The database error if the query fails.
-pub async fn can_store_records(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    timeout: Duration,
-) -> sqlx::Result<bool> {
-    let table = schema.table("inbox_parked");
-    let sql = format!(
-        "SELECT true FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attname = 'stops_retry'"
-    );
-    let exists = Inspector::new(connection, schema, timeout)
-        .fetch_value(sql)
-        .await?;
-    Ok(exists.unwrap_or(false))
-}
-
 /// Returns when the consumer last committed a key, or `None` if it has no keys. In the time-ordered
-/// table, only the newest 5,000 keys of all consumers are searched. This needs schema version 17.
+/// table, only the newest 5,000 keys of all consumers are searched.
 ///
 /// # Errors
 /// The database error if the query fails.
