@@ -463,8 +463,6 @@ Resources:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
           LAMBDA_INBOX_PROBES: !If [IsSqs, "on", !Ref AWS::NoValue]
           # Add your own variables here.
-          # With two connections, one message that hangs does not block the rest of its batch.
-          LAMBDA_INBOX_CONNECTIONS: "2"
           # Enables retry backoff. Lambda keeps polling during an outage, so messages would otherwise soon reach maxReceiveCount.
           LAMBDA_INBOX_RETRY_PAUSE_MAX_S: !If [CallsItsQueue, "3600", !Ref AWS::NoValue]
           LAMBDA_INBOX_POISON_RETRY_S: !If [RetriesPoison, !Ref PoisonRetrySeconds, !Ref AWS::NoValue]

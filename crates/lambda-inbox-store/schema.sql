@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 28.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 29.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. docs/reference/schema.md explains each
 -- table and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -896,6 +896,17 @@ BEGIN
     END IF;
 END $function$;
 
+CREATE OR REPLACE FUNCTION lambda_inbox.limit_statement_time(milliseconds integer, is_local boolean)
+ RETURNS boolean
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF current_setting('statement_timeout')::interval BETWEEN '1 ms' AND milliseconds * interval '1 ms' THEN
+        RETURN true;
+    END IF;
+    RETURN set_config('statement_timeout', milliseconds::text, is_local) IS NOT NULL;
+END $function$;
+
 CREATE OR REPLACE FUNCTION lambda_inbox.lock_call(consumer text, name text, id text)
  RETURNS text
  LANGUAGE plpgsql
@@ -1103,25 +1114,6 @@ CREATE OR REPLACE FUNCTION lambda_inbox.next_outbox_position()
  LANGUAGE sql
 AS $function$
     SELECT pg_catalog.nextval('"lambda_inbox".outbox_position')
-$function$;
-
-CREATE OR REPLACE FUNCTION lambda_inbox.note_failure(consumer text, id uuid, source bytea, message_id bytea, key bytea, group_id bytea, reason bytea, record bytea, is_permanent boolean, patience_seconds bigint)
- RETURNS boolean
- LANGUAGE sql
-AS $function$
-    -- The source forgets a parked record, so its row must outlive a crash of the server.
-    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply';
-    INSERT INTO "lambda_inbox".inbox_parked AS p (consumer, id, source, message_id, key, group_id, reason, record, status, failures)
-    VALUES ($1, $2, "lambda_inbox".readable($3), left("lambda_inbox".readable($4), 512), left("lambda_inbox".readable($5), 512),
-        "lambda_inbox".readable($6), "lambda_inbox".readable($7), $8, CASE WHEN $9 THEN 'parked' ELSE 'failing' END, 1)
-    ON CONFLICT ON CONSTRAINT inbox_parked_pkey DO UPDATE SET
-        status = CASE
-            WHEN p.running_until IS NOT NULL THEN 'parked'
-            WHEN p.status <> 'failing' THEN p.status
-            WHEN $9 OR p.failures >= 2 AND extract(epoch FROM now() - p.first_failed_at) >= $10 THEN 'parked'
-            ELSE 'failing' END,
-        reason = excluded.reason, failures = p.failures + 1, last_failed_at = now(), running_until = NULL
-    RETURNING p.status <> 'failing';
 $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.note_prune(consumer text, seconds double precision, pruned_until timestamp with time zone)
@@ -1745,7 +1737,46 @@ CREATE OR REPLACE FUNCTION lambda_inbox.refuse_other_commits()
 AS $function$
 DECLARE
     unused text;
+    late_lock text;
 BEGIN
+    -- Above READ COMMITTED, the claim has taken the snapshot, so a read after a lock misses what the lock's previous holder
+    -- changed. Rust asks for this check with a comment in its COMMIT, and the packages with watch_locks().
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
+        strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
+        OR current_setting('inbox.earlier_locks', true) <> '')
+    THEN
+        WITH held AS MATERIALIZED (
+            SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
+        )
+        SELECT coalesce('a lock on the table ' || relation::regclass::text, 'an advisory lock') INTO late_lock FROM held
+        WHERE mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') AND CASE locktype
+            -- No other session can have changed a temporary table, or one that this transaction has created. The age of
+            -- such a table's row type is zero, or negative if a subtransaction has created it.
+            WHEN 'relation' THEN (
+                SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(t.xmin) NOT BETWEEN -1000000 AND 0
+                FROM pg_class AS c JOIN pg_type AS t ON t.oid = reltype WHERE c.oid = relation)
+            -- At SERIALIZABLE, the server itself detects the outdated read. If the outbox has lost its trigger, publishing
+            -- takes an advisory lock, which we cannot tell from the handler's.
+            WHEN 'advisory' THEN current_setting('transaction_isolation') = 'repeatable read' AND NOT EXISTS (
+                SELECT FROM held AS written JOIN pg_class AS c ON c.oid = written.relation
+                WHERE written.mode = 'RowExclusiveLock' AND relname = 'outbox'
+                    AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = TG_RELID)
+                    AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'outbox_place' AND tgenabled = 'A'))
+            END
+            AND concat_ws('/', relation, classid, objid, objsubid, mode)
+                <> ALL (coalesce(nullif(current_setting('inbox.earlier_locks', true), ''), '{}')::text[])
+        LIMIT 1;
+        IF FOUND THEN
+            RAISE EXCEPTION USING
+                ERRCODE = 'invalid_transaction_state',
+                CONSTRAINT = 'no_late_locks',
+                MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
+                    'outdated rows, and nothing was stored: set the isolation level to READ COMMITTED, or, if no read relies on '
+                    'the lock, as with TRUNCATE, enable the option allow_late_locks (allowLateLocks in Node)',
+                    late_lock, upper(current_setting('transaction_isolation')));
+        END IF;
+    END IF;
+
     -- Only the beginning of the query counts, because the next message's key is further on in it.
     IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
         AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
@@ -1981,30 +2012,6 @@ AS $function$
         '^[[:space:]]*([0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12})[[:space:]]*$')), id) END
 $function$;
 
-CREATE OR REPLACE FUNCTION lambda_inbox.take_due(consumer text, seconds bigint)
- RETURNS TABLE(id uuid, record bytea)
- LANGUAGE sql
- SET enable_seqscan TO 'off'
- SET jit TO 'off'
-AS $function$
-    SELECT pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_parked ' || $1, 0));
-    WITH next AS (
-        SELECT p.id, sum(octet_length(p.record)) OVER (ORDER BY p.position) - octet_length(p.record) AS bytes_before,
-            first_value(p.running_until) OVER (ORDER BY p.position) IS NOT NULL AS follows_a_death
-        FROM "lambda_inbox".inbox_parked AS p
-        WHERE p.consumer = $1 AND p.status = 'due' AND NOT EXISTS (
-            SELECT FROM (SELECT r.consumer FROM "lambda_inbox".inbox_parked AS r WHERE r.running_until > now() OFFSET 0) AS running
-            WHERE running.consumer = $1)
-        ORDER BY p.position LIMIT 100
-    ), taken AS (
-        UPDATE "lambda_inbox".inbox_parked AS p SET running_until = now() + $2 * interval '1 second',
-            status = CASE WHEN p.running_until IS NULL THEN 'due' ELSE 'parked' END
-        WHERE p.id = ANY (ARRAY(SELECT next.id FROM next WHERE bytes_before = 0 OR bytes_before < 3000000 AND NOT follows_a_death))
-        RETURNING p.id, p.record, p.position
-    )
-    SELECT taken.id, taken.record FROM taken ORDER BY taken.position;
-$function$;
-
 CREATE OR REPLACE FUNCTION lambda_inbox.take_from(source bytea, consumer text, seconds bigint, is_repeat boolean, patience_seconds bigint, may_overtake boolean)
  RETURNS TABLE(id uuid, record bytea)
  LANGUAGE plpgsql
@@ -2161,6 +2168,20 @@ AS $function$
     )
     SELECT name FROM present OFFSET 1
 $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.watch_locks(exempts_held_locks boolean)
+ RETURNS boolean
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        PERFORM set_config('inbox.earlier_locks', ARRAY(
+            SELECT concat_ws('/', relation, classid, objid, objsubid, mode) FROM pg_locks
+            WHERE exempts_held_locks AND pid = pg_backend_pid() AND locktype IN ('relation', 'advisory')
+        )::text, true);
+    END IF;
+    RETURN true;
+END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.why_unsendable(destination text, body text, attributes jsonb, group_id text, delay_seconds integer, maximum_size integer)
  RETURNS text

@@ -242,9 +242,32 @@ async fn only_a_pooled_consumer_has_timeouts_of_its_role() {
     }
 }
 
+#[tokio::test]
+async fn a_pooled_role_of_0_1_10_loses_the_settings_that_hide_the_databases() {
+    let database = Database::start().await;
+    let mut owner = database.owner().await;
+    let role = Role::new(CONSUMER).unwrap();
+    for (timeout, expected) in [("30s", 0), ("2s", 2)] {
+        let sql = format!(
+            "ALTER ROLE lambda_inbox_consumer SET statement_timeout = '{timeout}'; \
+             ALTER ROLE lambda_inbox_consumer SET idle_in_transaction_session_timeout = '30s'; \
+             ALTER ROLE lambda_inbox_consumer SET default_transaction_read_only = off"
+        );
+        let sql = sqlx::raw_sql(sqlx::AssertSqlSafe(sql));
+        sql.execute(&mut owner).await.unwrap();
+        grant(&mut owner, &Schema::default(), &role, POOLED)
+            .await
+            .unwrap();
+        let sql = "SELECT count(*) FROM pg_roles, unnest(rolconfig) AS setting \
+                   WHERE rolname = 'lambda_inbox_consumer' AND setting ~ '^statement_timeout|read_only'";
+        let count: i64 = sqlx::query_scalar(sql).fetch_one(&mut owner).await.unwrap();
+        assert_eq!(count, expected, "{timeout}");
+    }
+}
+
 /// Else a long message is ended each time that it runs.
 #[tokio::test]
-async fn behind_a_proxy_no_limit_of_the_role_is_shorter_than_the_functions_timeout() {
+async fn behind_a_proxy_the_roles_idle_timeout_is_not_shorter_than_the_functions_timeout() {
     let database = Database::start().await;
     let mut owner = database.owner().await;
     let role = Role::new(CONSUMER).unwrap();
@@ -260,8 +283,7 @@ async fn behind_a_proxy_no_limit_of_the_role_is_shorter_than_the_functions_timeo
     ] {
         if let Some(set) = set {
             let sql = format!(
-                "ALTER ROLE lambda_inbox_consumer SET statement_timeout = '{set}'; \
-                 ALTER ROLE lambda_inbox_consumer SET idle_in_transaction_session_timeout = '{set}'"
+                "ALTER ROLE lambda_inbox_consumer SET idle_in_transaction_session_timeout = '{set}'"
             );
             let sql = sqlx::raw_sql(sqlx::AssertSqlSafe(sql));
             sql.execute(&mut owner).await.unwrap();
@@ -272,10 +294,8 @@ async fn behind_a_proxy_no_limit_of_the_role_is_shorter_than_the_functions_timeo
             .unwrap();
         let sql = "SELECT rolconfig FROM pg_roles WHERE rolname = 'lambda_inbox_consumer'";
         let settings: Vec<String> = sqlx::query_scalar(sql).fetch_one(&mut owner).await.unwrap();
-        for name in ["statement_timeout", "idle_in_transaction_session_timeout"] {
-            let expected = format!("{name}={expected}");
-            assert!(settings.contains(&expected), "{expected}: {settings:?}");
-        }
+        let expected = format!("idle_in_transaction_session_timeout={expected}");
+        assert!(settings.contains(&expected), "{expected}: {settings:?}");
     }
 }
 
@@ -295,7 +315,7 @@ async fn a_new_pooled_role_weakens_no_default_of_its_database() {
             .await
             .unwrap();
         let sql = "SELECT split_part(setting, '=', 1) FROM pg_roles, unnest(rolconfig) AS setting \
-                   WHERE rolname = 'newcomer' AND setting ~ 'isolation|synchronous|^lock' ORDER BY 1";
+                   WHERE rolname = 'newcomer' AND setting ~ 'isolation|synchronous|^lock|^statement|read_only' ORDER BY 1";
         sqlx::query_scalar(sql).fetch_all(&mut owner).await.unwrap()
     };
     assert_eq!(names_after_grant("SELECT").await, ["lock_timeout"]);

@@ -239,7 +239,7 @@ test('a key is forgotten after a warning, and a parked record runs again', async
   await sees(page, 'Not found');
 
   const record = JSON.stringify({ data: btoa('a refund') });
-  await shop.sql("SELECT lambda_inbox.note_failure('refunds', gen_random_uuid(), 'kafka:refunds', '0:4:1', '0:4:1', 'g', 'no such order', $1, true, 300)", [Buffer.from(record)]);
+  await shop.sql("SELECT lambda_inbox.note_record('refunds', gen_random_uuid(), 'kafka:refunds', '0:4:1', '0:4:1', 'g', 'no such order', $1, 'hopeless', NULL, NULL, false, 300, true)", [Buffer.from(record)]);
   await page.getByRole('link', { name: 'Failures and DLQ messages' }).click();
   const card = page.locator('.card', { hasText: '1 parked record of refunds: no such order' });
   await card.getByText('Which ones').click();

@@ -5,7 +5,8 @@ use std::error::Error;
 
 /// Formats an error and its sources on one line. A source is omitted if the line already contains
 /// its message, because some errors, including sqlx's, print their source themselves. An error from
-/// the Postgres server includes its SQLSTATE, which people search for.
+/// the Postgres server includes its SQLSTATE, which people search for, but not a value that it
+/// quotes.
 pub fn chain(error: &(dyn Error + 'static)) -> String {
     let server_error = sources(error).find_map(as_server_error);
     let mut line = String::new();
@@ -54,11 +55,27 @@ fn with_sqlstate(text: &str, server_error: &dyn DatabaseError) -> String {
     let Some(code) = server_error.code().filter(|_| !printed.is_empty()) else {
         return text.to_owned();
     };
-    let readable = format!("{} (SQLSTATE {code})", server_error.message());
+    let message = server_error.message();
+    let safe_message = without_value(message, &code);
+    let readable = format!("{safe_message} (SQLSTATE {code})");
     let printed_by_sqlx = format!("error returned from database: {printed}");
-    match text.contains(&printed_by_sqlx) {
-        true => text.replace(&printed_by_sqlx, &readable),
-        false => text.replace(&printed, &readable),
+    if text.contains(&printed_by_sqlx) {
+        text.replace(&printed_by_sqlx, &readable)
+    } else if text.contains(&printed) {
+        text.replace(&printed, &readable)
+    } else {
+        text.replace(message, &safe_message)
+    }
+}
+
+/// Cuts the value out of a data exception (SQLSTATE class 22), because Postgres quotes a value that
+/// does not fit its type, and that value often comes from a message's body. The inbox's own SQL
+/// functions raise 22023, and quote no body.
+fn without_value(message: &str, code: &str) -> String {
+    let is_data_exception = code.starts_with("22") && code != "22023";
+    match message.split_once([':', '"', '\'', '«', '»']) {
+        Some((start, _)) if is_data_exception => format!("{start}..."),
+        _ => message.to_owned(),
     }
 }
 

@@ -54,7 +54,7 @@ pub struct Connector {
     login: Login,
     tls: Tls,
     pub(crate) pooler: Pooler,
-    read_only: bool,
+    is_for_handlers: bool,
     /// Whether we still need to warn that the URL's `schema` parameter is ignored. The warning
     /// waits for the first connection, because logging may not be set up yet while the settings are
     /// read.
@@ -67,15 +67,17 @@ impl Connector {
             login,
             tls,
             pooler: Pooler::None,
-            read_only: false,
+            is_for_handlers: false,
             is_schema_warning_pending: AtomicBool::new(false),
         }
     }
 
-    /// Makes transactions read-only by default. This has no effect through a pooler.
+    /// Configures the connector for the connections on which handlers run, which keep the user's
+    /// `statement_timeout`.
+    #[doc(hidden)]
     #[must_use]
-    pub fn read_only(mut self) -> Self {
-        self.read_only = true;
+    pub fn for_handlers(mut self) -> Self {
+        self.is_for_handlers = true;
         self
     }
 
@@ -228,21 +230,17 @@ impl Connector {
             Pooler::None => {
                 // Pass these as startup options, so that RESET does not undo them.
                 // `client_connection_check_interval` makes the server cancel a statement soon after
-                // its client has disconnected. We can therefore disable the role's
-                // `statement_timeout`, which could otherwise cancel the inbox's own statements.
+                // its client has disconnected.
                 let options = options.options([
                     ("client_connection_check_interval", "100ms"),
-                    ("statement_timeout", "0"),
                     (DIRECT_MARK, "on"),
                 ]);
-                match self.read_only {
+                options.options([match self.is_for_handlers {
                     // A read-only, deferrable query would wait for all serializable writers.
-                    true => options.options([
-                        ("default_transaction_read_only", "on"),
-                        ("default_transaction_deferrable", "off"),
-                    ]),
-                    false => options,
-                }
+                    true => ("default_transaction_deferrable", "off"),
+                    // The role's timeout could cancel a migration or a prune.
+                    false => ("statement_timeout", "0"),
+                }])
             }
         }
     }

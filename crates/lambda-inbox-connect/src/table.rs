@@ -78,7 +78,7 @@ table! {
         /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust
         /// library's default applies to each concurrent invocation, up to 32 connections in total.
         /// In Rust, `once` opens one more connection.
-        CONNECTIONS = "LAMBDA_INBOX_CONNECTIONS", NUMBER, default: "2";
+        CONNECTIONS = "LAMBDA_INBOX_CONNECTIONS", NUMBER, default: "1";
         /// How long to wait if another delivery of the same message is still being processed. After
         /// that, this delivery's outcome is `busy`.
         CLAIM_WAIT_MS = "LAMBDA_INBOX_CLAIM_WAIT_MS", NUMBER, default: "250";

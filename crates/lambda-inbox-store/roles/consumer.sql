@@ -30,7 +30,8 @@ BEGIN
         'INSERT inbox_failure', 'INSERT outbox', 'INSERT inbox_parked', 'UPDATE outbox.status', 'UPDATE outbox.due_at',
         'UPDATE outbox.refusals', 'UPDATE outbox.error', 'UPDATE outbox.done_at', 'UPDATE inbox_parked', 'DELETE inbox_parked',
         'EXECUTE is_first_row_of_a_claim', 'EXECUTE flush', 'EXECUTE claim', 'EXECUTE has_committed', 'EXECUTE stored_id',
-        'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failure'
+        'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failure', 'EXECUTE readable',
+        'EXECUTE watch_locks', 'EXECUTE limit_statement_time', 'EXECUTE next_outbox_position', 'EXECUTE lock_unsent', 'EXECUTE note_sent'
     ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
         ARRAY['SELECT inbox_by_time', 'INSERT inbox_by_time']
     END) <@ ARRAY(
@@ -49,6 +50,8 @@ BEGIN
         GRANT EXECUTE ON FUNCTION lambda_inbox.is_first_row_of_a_claim() TO "lambda_inbox_consumer";
         -- For duplicates. The same holds for it.
         GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_consumer";
+        GRANT EXECUTE ON FUNCTION lambda_inbox.limit_statement_time, lambda_inbox.watch_locks, lambda_inbox.readable
+            TO "lambda_inbox_consumer";
         -- For functions in other languages.
         GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
             TO "lambda_inbox_consumer";
@@ -60,6 +63,8 @@ BEGIN
         GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
         -- It adds messages, sends them, and notes that.
         GRANT SELECT, INSERT, UPDATE (status, due_at, refusals, error, done_at) ON lambda_inbox.outbox
+            TO "lambda_inbox_consumer";
+        GRANT EXECUTE ON FUNCTION lambda_inbox.next_outbox_position, lambda_inbox.lock_unsent, lambda_inbox.note_sent
             TO "lambda_inbox_consumer";
         GRANT USAGE ON SEQUENCE lambda_inbox.outbox_position TO "lambda_inbox_consumer";
         -- For sources other than SQS.

@@ -1,6 +1,7 @@
 -- The timeouts of a consumer's database role behind RDS Proxy or PgBouncer, where the inbox cannot set them in its
 -- session, and warns where one is missing. Not for a direct connection: there the inbox sets what it needs, and
--- lock_timeout would end the handlers' own waits.
+-- lock_timeout would end the handlers' own waits. The role gets no statement_timeout, which would hide a shorter one of
+-- the database. Each transaction limits its statements itself.
 --
 -- For the template's name, and for functions with a timeout of 30s: write yours in its place, or long messages can never
 -- end. The migrate function runs this after consumer.sql where LAMBDA_INBOX_CONSUMER_POOLED says so. Running it again
@@ -16,14 +17,27 @@ DECLARE
 BEGIN
     -- Two at once would fail on each other's rows of the catalogue.
     PERFORM pg_advisory_xact_lock(hashtextextended('lambda-inbox roles', 0));
+    -- Up to 0.1.10, this script also gave the role these two settings, which hide the database's. It set statement_timeout
+    -- to the same value as the idle timeout.
+    IF current_setting('default_transaction_read_only') = 'off' AND EXISTS (
+        SELECT FROM pg_roles, unnest(rolconfig) AS setting
+        WHERE rolname = 'lambda_inbox_consumer' AND 'default_transaction_read_only=off' = ANY (rolconfig)
+          AND starts_with(setting, 'statement_timeout=')
+          AND 'idle_in_transaction_session_timeout=' || split_part(setting, '=', 2) = ANY (rolconfig)
+    ) THEN
+        BEGIN
+            ALTER ROLE "lambda_inbox_consumer" RESET statement_timeout;
+            ALTER ROLE "lambda_inbox_consumer" RESET default_transaction_read_only;
+        EXCEPTION WHEN insufficient_privilege THEN
+            RAISE WARNING 'reset statement_timeout and default_transaction_read_only of lambda_inbox_consumer with ALTER ROLE';
+        END;
+    END IF;
     FOR wanted IN
         SELECT * FROM (VALUES
-            ('statement_timeout', '30s', true),
             ('lock_timeout', '250ms', false),
             ('idle_in_transaction_session_timeout', '30s', true),
             ('client_connection_check_interval', '100ms', false),
-            ('synchronous_commit', 'on', false),
-            ('default_transaction_read_only', 'off', false)
+            ('synchronous_commit', 'on', false)
         ) AS setting (name, value, is_least)
     LOOP
         -- remote_apply is stricter than on.

@@ -34,7 +34,7 @@ BEGIN
         'UPDATE inbox_parked.running_until', 'UPDATE inbox_parked.last_commit', 'UPDATE inbox_parked.strikes',
         'UPDATE inbox_parked.runs_alone', 'UPDATE inbox_parked.stops_retry', 'DELETE inbox', 'DELETE inbox_failure',
         'DELETE outbox', 'DELETE inbox_parked', 'EXECUTE prune', 'EXECUTE prune_log', 'EXECUTE refuse_other_commits',
-        'EXECUTE flush'
+        'EXECUTE flush', 'EXECUTE lock_unsent', 'EXECUTE note_sent', 'EXECUTE readable'
     ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
         ARRAY['SELECT inbox_by_time', 'UPDATE inbox_by_time.processed_at', 'DELETE inbox_by_time']
     END) <@ ARRAY(
@@ -56,6 +56,7 @@ BEGIN
         -- The same role sends what consumers have left in the outbox.
         GRANT SELECT, UPDATE (status, due_at, refusals, error, done_at), DELETE ON lambda_inbox.outbox
             TO "lambda_inbox_prune";
+        GRANT EXECUTE ON FUNCTION lambda_inbox.lock_unsent, lambda_inbox.note_sent, lambda_inbox.readable TO "lambda_inbox_prune";
         GRANT EXECUTE ON FUNCTION lambda_inbox.prune(text[], interval, interval, integer, text),
             lambda_inbox.prune_log(text, interval, text[], integer, text)
         TO "lambda_inbox_prune";

@@ -202,6 +202,9 @@ impl fmt::Display for StoreError {
         if self.stage == Stage::Begin && self.sqlstate().as_deref() == Some(POOLER_FOUND) {
             return f.write_str(UNDECLARED_POOLER_MESSAGE);
         }
+        if self.kind == ErrorKind::Connection && self.sqlstate().as_deref() == Some("25006") {
+            return f.write_str(READ_ONLY_MESSAGE);
+        }
         if self.kind == ErrorKind::Setup && self.stage == Stage::Statement {
             return f.write_str(
                 "the statement cannot run: create the tables and columns that it uses, run the \
@@ -242,6 +245,10 @@ const INCOMPLETE_TABLE_MESSAGE: &str = "the inbox's table lacks its primary key,
     only the inbox commit, which can happen if only the table was restored: disable the event \
     source mapping, because keys may be missing too, then run the migrations in the database that \
     your handler writes to (the inbox cannot be a foreign or a distributed table)";
+
+const READ_ONLY_MESSAGE: &str = "the server is a standby, or default_transaction_read_only is on; \
+    if the consumer should write despite that default, run ALTER ROLE ... SET \
+    default_transaction_read_only = off";
 
 const UNDECLARED_POOLER_MESSAGE: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
                                  or use Connector::pooled()";
@@ -349,6 +356,8 @@ pub(crate) fn classify(stage: Stage, error: &sqlx::Error) -> ErrorKind {
         // A pooler was detected. Reconnecting helps, because the next connection is configured for
         // it.
         (Begin, POOLER_FOUND) => ErrorKind::Connection,
+        // One of the inbox's functions is missing.
+        (Begin, "42883") => ErrorKind::Setup,
         // ON CONFLICT found no matching constraint, so the table has lost its primary key.
         (Claim, "42P10") => ErrorKind::Setup,
         (Begin | Claim | Statement, "55P03") => ErrorKind::Busy,

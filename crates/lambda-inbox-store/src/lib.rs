@@ -38,7 +38,7 @@ pub use claim::{
     Hints, Limits, Next, RowClaim, Settled, Statement, StatementError, is_idle, nested,
     nested_noting_type_lookups, run_in_new_transaction,
 };
-pub use connection::{Connection, IsolationLevel, Slot, Store};
+pub use connection::{Connection, Isolation, IsolationLevel, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};
 pub use inspect::by_id::find_processed;
 pub use key::{

@@ -24,10 +24,8 @@ pub fn ship(http: reqwest::Client, carrier: String) -> impl Handler<Order> {
     })
 }
 
-/// Runs the function, with one message at a time.
+/// Runs the function.
 pub async fn run(http: reqwest::Client, carrier: String) -> Result<(), BoxError> {
-    let inbox = Inbox::builder_from_env("shipping")?
-        .connections(1)
-        .build()?;
+    let inbox = Inbox::from_env("shipping")?;
     lambda_inbox::run(inbox.handler(ship(http, carrier))).await
 }

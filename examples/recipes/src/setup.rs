@@ -1,16 +1,9 @@
 //! A function that keeps its own pool, migrations, TLS clients and `tracing` subscriber.
 
+use lambda_inbox::BoxError;
 use lambda_inbox::tables::{self, Schema};
-use lambda_inbox::{BoxError, BuildError, Inbox};
 use sqlx::PgPool;
-use sqlx::postgres::PgConnectOptions;
 use tracing_subscriber::{EnvFilter, fmt, prelude::*};
-
-/// Creates an inbox that opens its connections with the pool's options.
-pub fn inbox_from(pool: &PgPool) -> Result<Inbox, BuildError> {
-    let options = PgConnectOptions::clone(&pool.connect_options());
-    Inbox::builder("sales", options).build()
-}
 
 /// Migrates the inbox's tables, and then the application's.
 pub async fn migrate(pool: &PgPool) -> Result<(), BoxError> {

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 28. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 29. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -60,6 +60,7 @@ WITH inbox AS (
         'lane_of(text, text)',
         'last_commit(text)',
         'let_only_the_inbox_commit(regclass)',
+        'limit_statement_time(integer, boolean)',
         'lock_call(text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
@@ -69,7 +70,6 @@ WITH inbox AS (
         'may_prune_now(text[], integer)',
         'members_of(jsonb)',
         'next_outbox_position()',
-        'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
         'note_prune(text, double precision, timestamp with time zone)',
         'note_reader(text, text, text)',
         'note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean)',
@@ -99,12 +99,12 @@ WITH inbox AS (
         'source_of(text, bytea)',
         'stop_retry(text, bigint)',
         'stored_id(text)',
-        'take_due(text, bigint)',
         'take_from(bytea, text, bigint, boolean, bigint, boolean)',
         'take_records(text, bigint, boolean, bigint, boolean)',
         'unknown_calls(text, uuid, integer)',
         'waiting_in(text, bigint, bigint, integer)',
         'waiting_sources(text)',
+        'watch_locks(boolean)',
         'why_unsendable(text, text, jsonb, text, integer, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.
@@ -172,7 +172,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 28 THEN
+IF found_version > 29 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -185,7 +185,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_attempt, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_results, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, why_unsendable}';
+    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, end_call, failed_before, find_attempt, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_results, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -230,13 +230,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 28 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 29 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 28 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 29 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 
@@ -4324,8 +4324,166 @@ END $_______________________________________________________________$;
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (28, 'expired results') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
 
+-- 29: late locks
+IF true THEN EXECUTE $file___________________________________________________________$
+-- A message fails if its handler's lock came too late to protect its reads, and a shorter statement_timeout of the user is kept.
+-- No table changes. Functions of earlier releases do not ask for the check, so they behave as before.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+
+-- Makes the COMMIT of this transaction's claim check for late locks. If the caller has begun the transaction itself, it may have
+-- taken locks in time, so pass true to exempt those that the session holds now. Returns true.
+CREATE OR REPLACE FUNCTION "lambda_inbox".watch_locks(exempts_held_locks boolean) RETURNS boolean
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        PERFORM set_config('inbox.earlier_locks', ARRAY(
+            SELECT concat_ws('/', relation, classid, objid, objsubid, mode) FROM pg_locks
+            WHERE exempts_held_locks AND pid = pg_backend_pid() AND locktype IN ('relation', 'advisory')
+        )::text, true);
+    END IF;
+    RETURN true;
+END $_______________________________________________________________$;
+
+-- Sets statement_timeout, unless the session has a shorter one. Returns true. Unlike SET, this does not make RDS Proxy pin the session.
+CREATE OR REPLACE FUNCTION "lambda_inbox".limit_statement_time(milliseconds integer, is_local boolean) RETURNS boolean
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    IF current_setting('statement_timeout')::interval BETWEEN '1 ms' AND milliseconds * interval '1 ms' THEN
+        RETURN true;
+    END IF;
+    RETURN set_config('statement_timeout', milliseconds::text, is_local) IS NOT NULL;
+END $_______________________________________________________________$;
+
+-- Runs when a transaction with a claim commits. The check of locks is new, and the rest is from file 12. The function uses nothing
+-- in our schema, because the handler may have switched to a role without privileges on it.
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $_______________________________________________________________$
+DECLARE
+    unused text;
+    late_lock text;
+BEGIN
+    -- Above READ COMMITTED, the claim has taken the snapshot, so a read after a lock misses what the lock's previous holder
+    -- changed. Rust asks for this check with a comment in its COMMIT, and the packages with watch_locks().
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
+        strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
+        OR current_setting('inbox.earlier_locks', true) <> '')
+    THEN
+        WITH held AS MATERIALIZED (
+            SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
+        )
+        SELECT coalesce('a lock on the table ' || relation::regclass::text, 'an advisory lock') INTO late_lock FROM held
+        WHERE mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') AND CASE locktype
+            -- No other session can have changed a temporary table, or one that this transaction has created. The age of
+            -- such a table's row type is zero, or negative if a subtransaction has created it.
+            WHEN 'relation' THEN (
+                SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(t.xmin) NOT BETWEEN -1000000 AND 0
+                FROM pg_class AS c JOIN pg_type AS t ON t.oid = reltype WHERE c.oid = relation)
+            -- At SERIALIZABLE, the server itself detects the outdated read. If the outbox has lost its trigger, publishing
+            -- takes an advisory lock, which we cannot tell from the handler's.
+            WHEN 'advisory' THEN current_setting('transaction_isolation') = 'repeatable read' AND NOT EXISTS (
+                SELECT FROM held AS written JOIN pg_class AS c ON c.oid = written.relation
+                WHERE written.mode = 'RowExclusiveLock' AND relname = 'outbox'
+                    AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = TG_RELID)
+                    AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'outbox_place' AND tgenabled = 'A'))
+            END
+            AND concat_ws('/', relation, classid, objid, objsubid, mode)
+                <> ALL (coalesce(nullif(current_setting('inbox.earlier_locks', true), ''), '{}')::text[])
+        LIMIT 1;
+        IF FOUND THEN
+            RAISE EXCEPTION USING
+                ERRCODE = 'invalid_transaction_state',
+                CONSTRAINT = 'no_late_locks',
+                MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
+                    'outdated rows, and nothing was stored: set the isolation level to READ COMMITTED, or, if no read relies on '
+                    'the lock, as with TRUNCATE, enable the option allow_late_locks (allowLateLocks in Node)',
+                    late_lock, upper(current_setting('transaction_isolation')));
+        END IF;
+    END IF;
+
+    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        AND current_setting('synchronous_commit') <> 'remote_apply'
+    THEN
+        -- An assignment takes less time than PERFORM.
+        unused := set_config('synchronous_commit', 'off', true);
+        RETURN NULL;
+    END IF;
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0
+        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text AND NEW.status <> 'duplicate'
+    THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 AND octet_length(NEW.fingerprint) % 32 <> 3 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    END IF;
+
+    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
+    -- a later query commits, the caller has had a transaction.
+    IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
+        nullif(current_setting('inbox.claimed_at', true), '')::numeric,
+        -- A claim that began before this migration.
+        extract(epoch FROM transaction_timestamp())
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    THEN
+        IF EXISTS (
+            SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+            WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+                AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID
+        ) THEN
+            RETURN NULL;
+        END IF;
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
+        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        RAISE EXCEPTION USING
+            ERRCODE = 'no_active_sql_transaction',
+            MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
+                'the key might be stored without the effect: call it after BEGIN, and send BEGIN and COMMIT as queries of '
+                'their own; or do not claim a message if there is nothing to do';
+    END IF;
+    RAISE EXCEPTION USING
+        ERRCODE = 'no_active_sql_transaction',
+        MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+            'after BEGIN, on the same connection';
+END $_______________________________________________________________$;
+
+-- note_record and take_records replaced these in file 17.
+DROP FUNCTION IF EXISTS "lambda_inbox".take_due(text, bigint),
+    "lambda_inbox".note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint);
+
+-- Default privileges may have revoked this.
+GRANT EXECUTE ON FUNCTION "lambda_inbox".watch_locks(boolean), "lambda_inbox".limit_statement_time(integer, boolean) TO PUBLIC;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (29, 'late locks') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 28 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 29 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -4383,5 +4541,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 28) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 29) AS version_after;
 COMMIT;

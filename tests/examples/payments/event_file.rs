@@ -55,3 +55,12 @@ async fn the_program_fails_if_a_message_would_come_back_or_the_file_is_no_event(
     }
     assert_booked_once(&mut bank, [1]).await;
 }
+
+#[tokio::test]
+async fn control_characters_do_not_reach_the_terminal() {
+    let bank = Bank::open().await;
+    let record = Record::new("no JSON").message_id("a\u{1b}[2J\u{9b}\r");
+    let (_, said) = run(&bank, event([record]).to_string());
+    assert!(said.contains(r"a\u{1b}[2J\u{9b}\r: poison"), "{said}");
+    assert!(!said.contains(['\u{1b}', '\u{9b}', '\r']), "{said:?}");
+}

@@ -35,7 +35,7 @@ async fn each_question_has_an_answer_that_can_be_read() {
 #[tokio::test]
 async fn no_choice_of_parked_records_means_all_unless_it_says_so() {
     let mut world = World::migrated().await;
-    let park = "SELECT lambda_inbox.note_failure('sales', gen_random_uuid(), 'rabbitmq', 'm-1', 'm-1', NULL, 'bad', '{}', true, 0)";
+    let park = "SELECT lambda_inbox.note_record('sales', gen_random_uuid(), 'rabbitmq', 'm-1', 'm-1', NULL, 'bad', '{}', 'hopeless', NULL, NULL, false, 0, true)";
     world.run(park).await;
     let url = world.database.url();
     let mut function = operate_function_at(&url).start().await.unwrap();

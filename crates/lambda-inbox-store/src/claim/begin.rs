@@ -7,7 +7,7 @@ use crate::error::{Stage, StoreError};
 use crate::schema::Profile;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::sql::statements::Statements;
+use crate::sql::statements::{Statements, limit_statements_sql};
 use crate::sql::template::PreparedStatement;
 use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgRow;
@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Opens a transaction in which no handler runs. READ WRITE is needed because a direct session is
-/// read-only by default: see [`crate::connection`].
-pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
+/// Opens the transaction that resets the session. The level is stated so that it never waits for a
+/// serializable snapshot, and READ WRITE makes a standby reject it.
+const BEGIN_CLEAN_UP: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
 
 /// How long to wait for the first response on a reused connection. A firewall may have dropped the
 /// connection while the execution environment was frozen, and then no response ever arrives. A
@@ -35,11 +35,22 @@ const QUICK_STATEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 /// would slow the server further.
 pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
 
-/// Returns SQL that resets the session with [`CLEAN_UP_SQL`], commits, and begins the message's
-/// transaction. It must run inside an open transaction. The reset is committed separately, because
-/// rolling back the message would otherwise undo it.
-pub(super) fn clean_up_and_begin_sql(level: IsolationLevel) -> String {
-    format!("{CLEAN_UP_SQL}; END; BEGIN {}", level.modes_sql())
+/// Returns SQL that commits the open transaction, which has reset the session with
+/// [`CLEAN_UP_SQL`], and begins the message's. The reset is committed separately, because rolling
+/// back the message would otherwise undo it.
+///
+/// BEGIN takes the user's defaults. [The session then becomes read-only](crate::connection), which
+/// must be committed too, and AND CHAIN opens a transaction with the same modes as before.
+pub(super) fn begin_after_clean_up_sql(level: Option<IsolationLevel>) -> String {
+    format!(
+        "END; {}; SET default_transaction_read_only = on; END AND CHAIN",
+        begin_at_sql(level)
+    )
+}
+
+/// Returns a BEGIN for `level`, or for the session's default level.
+fn begin_at_sql(level: Option<IsolationLevel>) -> String {
+    format!("BEGIN {}", level.map_or("", IsolationLevel::mode_sql))
 }
 
 /// Removes the settings and objects that an earlier handler left in the session. For example, a
@@ -58,7 +69,7 @@ const CLIENT_CHECK_INTERVAL_MS: i32 = 100;
 pub struct Limits {
     /// How long the claim waits for another delivery of the same message (`lock_timeout`).
     pub claim_wait: Duration,
-    /// How long a single statement may run (`statement_timeout`).
+    /// How long a single statement may run, unless the session's `statement_timeout` is shorter.
     pub statement: Duration,
     /// How long the transaction may be idle (`idle_in_transaction_session_timeout`).
     pub idle: Duration,
@@ -100,7 +111,7 @@ impl Connection {
         arguments: &Arguments,
         expected_wait: Duration,
     ) -> Result<(Transaction, Result<Vec<PgRow>, StoreError>), StoreError> {
-        let level = self.handler_isolation_level();
+        let level = self.shared.isolation.level;
         let statements = Arc::clone(&self.session.statements);
         let statement = select_statement(&statements);
         let is_prepared = self.session.prepared_names.contains(&statement.name());
@@ -127,7 +138,10 @@ impl Connection {
             self.session.has_statement_settings = false;
             let transaction = Transaction { connection: self };
             let begin = if statement.sets_timeouts {
-                format!("{BEGIN}; {}", clean_up_and_begin_sql(level))
+                format!(
+                    "{BEGIN_CLEAN_UP}; {CLEAN_UP_SQL}; {}",
+                    begin_after_clean_up_sql(level)
+                )
             } else {
                 transaction.connection.begin_sql(level, limits)
             };
@@ -149,7 +163,7 @@ impl Connection {
         let until = transaction
             .connection
             .first_response_deadline(limits.until, extra_time);
-        let query = transaction.connection.query_and_check_level(sql);
+        let query = transaction.connection.simple_query(sql);
         let rows = match timeout_at(until, query).await {
             Ok(rows) => rows.map_err(|error| StoreError::new(Stage::Claim, error)),
             Err(_) => Err(StoreError::no_response(Stage::Claim)),
@@ -182,7 +196,7 @@ impl Connection {
     /// [`StoreError`] at [`Stage::Begin`]. The connection is then closed.
     pub(super) async fn begin(
         mut self,
-        level: IsolationLevel,
+        level: Option<IsolationLevel>,
         limits: &Limits,
         prepare_sql: Option<String>,
     ) -> Result<Transaction, StoreError> {
@@ -199,17 +213,18 @@ impl Connection {
 
     async fn send_begin(
         &mut self,
-        level: IsolationLevel,
+        level: Option<IsolationLevel>,
         limits: &Limits,
         prepare_sql: Option<String>,
     ) -> Result<(), sqlx::Error> {
-        let mut sql = self.begin_sql(level, limits);
-        if let Some(prepare_sql) = prepare_sql {
-            // Before the session's first claim, check that the table has its primary key and its
-            // trigger. The prepared statement survives a rollback.
-            let check = self.table().check_sql();
-            sql = format!("{sql}; {check}; {prepare_sql}");
-        }
+        // Before the session's first claim, check the schema and look for a pooler. The prepared
+        // statement survives a rollback.
+        let needs_check = prepare_sql.is_some() || !self.session.has_raised_depth;
+        let sql = format!(
+            "{}; {}",
+            self.checked_begin_sql(level, limits, needs_check),
+            prepare_sql.unwrap_or_default()
+        );
         self.session.has_statement_settings = false;
         if self.session.has_raised_depth {
             self.simple_query(sql).await.map(drop)
@@ -226,24 +241,40 @@ impl Connection {
             .await
     }
 
-    /// Returns the SQL that opens a read-write transaction with its own limits. The limits are
-    /// numbers, so they need no escaping.
+    /// Returns the SQL that opens a transaction with its own limits. The limits are numbers, so they
+    /// need no escaping. A shorter `statement_timeout` of the session stays.
     ///
     /// On a direct connection, the SQL first resets the session, and omits `lock_timeout`, which
-    /// the claim statement sets itself. Behind a pooler, it sets only [the settings that the role
-    /// lacks](crate::connection::missing_settings::MissingSettings).
-    pub(crate) fn begin_sql(&self, level: IsolationLevel, limits: &Limits) -> String {
-        let statement_ms = milliseconds(limits.statement);
+    /// the claim statement sets itself. Behind a pooler, it uses SET only for [the settings that the
+    /// role lacks](crate::connection::missing_settings::MissingSettings).
+    pub(crate) fn begin_sql(&self, level: Option<IsolationLevel>, limits: &Limits) -> String {
+        self.checked_begin_sql(level, limits, false)
+    }
+
+    /// Like [`begin_sql`](Self::begin_sql). If `needs_check` is true, a direct connection also runs
+    /// [`Table::check_sql`](crate::Table), before it changes a session that may belong to a pooler.
+    fn checked_begin_sql(
+        &self,
+        level: Option<IsolationLevel>,
+        limits: &Limits,
+        needs_check: bool,
+    ) -> String {
+        let table = self.table();
         let idle_ms = milliseconds(limits.idle);
-        match self.table().profile {
+        let limit_statements = limit_statements_sql(&table.schema, limits.statement, true);
+        match table.profile {
             Profile::Direct => format!(
-                "{BEGIN}; {}; SET LOCAL statement_timeout = {statement_ms}; \
+                "{BEGIN_CLEAN_UP}; {CLEAN_UP_SQL}; {}; {}; {limit_statements}; \
                  SET LOCAL idle_in_transaction_session_timeout = {idle_ms}",
-                clean_up_and_begin_sql(level)
+                if needs_check {
+                    table.check_sql()
+                } else {
+                    String::new()
+                },
+                begin_after_clean_up_sql(level)
             ),
             Profile::Pooled => [
                 ("lock_timeout", milliseconds(limits.claim_wait)),
-                ("statement_timeout", statement_ms),
                 ("idle_in_transaction_session_timeout", idle_ms),
                 ("client_connection_check_interval", CLIENT_CHECK_INTERVAL_MS),
                 // Postgres accepts 1 for `on`.
@@ -252,7 +283,7 @@ impl Connection {
             .into_iter()
             .filter(|(name, _)| self.shared.role_lacks(name))
             .fold(
-                format!("BEGIN {}", level.modes_sql()),
+                format!("{}; {limit_statements}", begin_at_sql(level)),
                 |sql, (name, value)| format!("{sql}; SET LOCAL {name} = {value}"),
             ),
         }

@@ -58,7 +58,7 @@ impl Connection {
             .iter()
             .filter_map(|entry| with_legacy_key(entry))
             .collect();
-        let begun = self.begin(IsolationLevel::ReadCommitted, limits, None);
+        let begun = self.begin(Some(IsolationLevel::ReadCommitted), limits, None);
         let mut transaction = begun.await.map_err(Failure::without_connection)?;
         let lookup = transaction
             .connection

@@ -125,7 +125,7 @@ pub struct Claim {
 
 impl Connection {
     /// Opens a transaction and inserts the keys of `entries`, which must be distinct and belong to
-    /// one consumer. The transaction is read-write and durable, and has the store's isolation level.
+    /// one consumer. The transaction is durable, and has the store's isolation level.
     /// On a direct connection, it has its own timeouts and inherits no settings from an earlier
     /// handler.
     ///

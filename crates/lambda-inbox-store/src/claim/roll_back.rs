@@ -84,12 +84,15 @@ impl Connection {
             .map(drop)
     }
 
-    /// Returns the SQL that rolls back. On a direct connection it also releases the session's
-    /// advisory locks. Locks that the previous message's handler left are normally released by the
-    /// claim, but a single-message claim skips that step if it inserts no key, as for a duplicate.
+    /// Returns the SQL that rolls back. On a direct connection it also makes the session writable
+    /// again, and releases its advisory locks. Locks that the previous message's handler left are
+    /// normally released by the claim, but a single-message claim skips that step if it inserts no
+    /// key, as for a duplicate.
     pub(super) fn roll_back_sql(&self) -> &'static str {
         match self.table().profile {
-            Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",
+            Profile::Direct => {
+                "ROLLBACK; RESET default_transaction_read_only; SELECT pg_advisory_unlock_all()"
+            }
             Profile::Pooled => "ROLLBACK",
         }
     }

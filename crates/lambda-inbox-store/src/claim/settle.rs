@@ -21,7 +21,7 @@
 //! The next message's claim can follow the COMMIT in the same query. If that claim fails, the error
 //! is ignored, and the next message sends a claim of its own.
 
-use super::begin::{Limits, Transaction, clean_up_and_begin_sql};
+use super::begin::{CLEAN_UP_SQL, Limits, Transaction, begin_after_clean_up_sql};
 use super::{BoundaryViolation, Claim, ClaimOrConnection, ClaimResult, Failure, claim_arguments};
 use crate::connection::depth::Depth;
 use crate::connection::{Connection, QueryProgress};
@@ -171,11 +171,16 @@ impl Claim {
     }
 
     /// Returns a SELECT that fails unless it runs in the claim's transaction. Dividing by zero
-    /// raises an error without needing a function in the database.
+    /// raises an error without needing a function in the database. The comment asks the trigger to
+    /// check for late locks.
     fn proof(&self) -> String {
         let id = self.transaction_id.0;
         let token = self.commit_token();
-        format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{token}\"")
+        let proof = format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{token}\"");
+        match self.connection.shared.isolation.allows_late_locks {
+            true => proof,
+            false => format!("{proof} /*check locks {id}*/"),
+        }
     }
 
     /// Handles an error from the proof or the COMMIT, except for the proof's division by zero.
@@ -206,12 +211,14 @@ impl Claim {
 
 impl Connection {
     /// Returns the COMMIT to send when no claim follows it. On a direct connection, this SQL also
-    /// releases the session's advisory locks, which would otherwise outlive the invocation because
-    /// there is no next claim to release them. The unlock follows the COMMIT, so that the next
-    /// session to acquire a lock sees this transaction's changes.
+    /// makes the session writable again, and releases its advisory locks, which would otherwise
+    /// outlive the invocation because there is no next claim to release them. The unlock follows
+    /// the COMMIT, so that the next session to acquire a lock sees this transaction's changes.
     pub(super) fn commit_sql(&self) -> &'static str {
         match self.table().profile {
-            Profile::Direct => "COMMIT; SELECT pg_advisory_unlock_all()",
+            Profile::Direct => {
+                "COMMIT; RESET default_transaction_read_only; SELECT pg_advisory_unlock_all()"
+            }
             Profile::Pooled => "COMMIT",
         }
     }
@@ -237,8 +244,8 @@ impl Connection {
         // because a schema change can block the next claim on a table lock, before that claim has
         // set its own timeout.
         let sql = format!(
-            "COMMIT AND CHAIN; {}; SET LOCAL lock_timeout = {}; {execute}",
-            clean_up_and_begin_sql(self.handler_isolation_level()),
+            "COMMIT AND CHAIN; {CLEAN_UP_SQL}; {}; SET LOCAL lock_timeout = {}; {execute}",
+            begin_after_clean_up_sql(self.shared.isolation.level),
             milliseconds(NEXT_CLAIM_WAIT)
         );
         self.session.has_statement_settings = false;

@@ -45,7 +45,7 @@ impl Connection {
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Self), Box<Failure>> {
         self.session.has_statement_settings = false;
-        let begin = self.begin_sql(IsolationLevel::ReadCommitted, limits);
+        let begin = self.begin_sql(Some(IsolationLevel::ReadCommitted), limits);
         let transaction = Transaction { connection: self };
         transaction
             .send_read_and_commit(&begin, entries, true, limits)

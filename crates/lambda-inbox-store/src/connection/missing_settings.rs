@@ -9,9 +9,8 @@ use crate::schema::Table;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 /// The settings that a role needs behind a pooler, with values that suit most functions.
-const RECOMMENDED_SETTINGS: [(&str, &str); 5] = [
+const RECOMMENDED_SETTINGS: [(&str, &str); 4] = [
     ("lock_timeout", "250ms"),
-    ("statement_timeout", "30s"),
     ("idle_in_transaction_session_timeout", "30s"),
     ("client_connection_check_interval", "100ms"),
     ("synchronous_commit", "on"),
@@ -29,7 +28,6 @@ pub(crate) async fn missing_settings(
 ) -> sqlx::Result<MissingSettings> {
     let sql = format!(
         "{}; SELECT current_user::text, current_setting('lock_timeout'), \
-           current_setting('statement_timeout'), \
            current_setting('idle_in_transaction_session_timeout'), \
            current_setting('client_connection_check_interval'), \
            current_setting('synchronous_commit')",

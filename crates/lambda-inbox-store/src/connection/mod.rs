@@ -8,17 +8,18 @@
 //!
 //! # The read-only session
 //!
-//! A direct connection (one without a pooler) is opened with `default_transaction_read_only = on`,
-//! and the inbox begins its own transactions as READ WRITE. If a handler ends the claim's
-//! transaction, its later writes therefore fail, instead of committing without the key and being
-//! repeated on redelivery. The setting is a startup option, so `RESET ALL` does not remove it.
+//! On a direct connection (one without a pooler), the inbox sets `default_transaction_read_only =
+//! on` after a message's transaction has begun, and resets it when that transaction ends. If a
+//! handler ends the transaction itself, its later writes therefore fail, instead of committing
+//! without the key and being repeated on redelivery. A startup option would hide the user's own
+//! value, with which an operator can stop all writes.
 //! [`crate::claim`] describes the other two safeguards: a deferred trigger that rejects a handler's
 //! COMMIT, and a check of the transaction id before the inbox commits.
 //!
 //! This safeguard has two limits. A handler can bypass it by asking for another writable
-//! transaction, for example with `BEGIN READ WRITE` or `ROLLBACK AND CHAIN`. And behind a pooler
-//! the option is not sent, so if a handler writes after its own ROLLBACK or rejected COMMIT, that
-//! write does commit.
+//! transaction, for example with `BEGIN READ WRITE`, `ROLLBACK AND CHAIN`, or ROLLBACK followed by
+//! `RESET ALL`. And behind a pooler the setting would reach other clients, so it is not used there:
+//! if a handler writes after its own ROLLBACK or rejected COMMIT, that write does commit.
 
 pub(crate) mod depth;
 mod insert_strategy;
@@ -31,7 +32,7 @@ mod slot;
 mod store;
 pub(crate) mod types;
 
-pub use isolation::IsolationLevel;
+pub use isolation::{Isolation, IsolationLevel};
 pub use session::Connection;
 pub use slot::Slot;
 pub use store::Store;

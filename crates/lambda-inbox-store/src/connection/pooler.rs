@@ -34,13 +34,11 @@ impl Route {
         Self {
             configured_pooler: match (table.profile, connector.pooler()) {
                 // Treat a session pooler as a plain one rather than as a direct connection, because
-                // it drops the startup options that make a direct session read-only.
+                // it drops the startup options that a direct session needs.
                 (Profile::Pooled, Pooler::None) | (_, Pooler::Session) => Pooler::Plain,
                 (_, pooler) => pooler,
             },
-            // This stops a handler from writing after it has ended the claim's transaction: see
-            // "The read-only session" in the parent module.
-            connector: connector.read_only(),
+            connector: connector.for_handlers(),
             has_detected_plain_pooler: AtomicBool::new(false),
             direct: statements(Profile::Direct),
             pooled: statements(Profile::Pooled),

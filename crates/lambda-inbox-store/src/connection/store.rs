@@ -1,11 +1,10 @@
 //! The [`Store`], which limits the number of connections and keeps the idle ones.
 
 use super::insert_strategy::InsertStrategy;
-use super::isolation::Isolation;
 use super::missing_settings::MissingSettings;
 use super::pooler::Route;
 use super::slot::CONNECT_TIMEOUT;
-use super::{IsolationLevel, Session, Slot};
+use super::{Isolation, Session, Slot};
 use crate::error::{Stage, StoreError};
 use crate::schema::{Schema, Table};
 use lambda_inbox_connect::Connector;
@@ -34,7 +33,7 @@ pub struct Store {
 pub(crate) struct Shared {
     pub(super) route: Route,
     schema: Schema,
-    pub(super) isolation: Isolation,
+    pub(crate) isolation: Isolation,
     pub(crate) insert_strategy: InsertStrategy,
     /// One permit for each connection that may be in use.
     slots: Arc<Semaphore>,
@@ -55,16 +54,15 @@ impl Store {
         table: impl Into<Table>,
         connections: NonZeroUsize,
     ) -> Self {
-        Self::with_isolation_level(connector, table, connections, None)
+        Self::with_isolation(connector, table, connections, Isolation::default())
     }
 
-    /// Like [`Store::new`], but runs messages at `level`. With `None`, they run at READ COMMITTED,
-    /// and the store logs a warning if the session's default is stricter.
-    pub fn with_isolation_level(
+    /// Like [`Store::new`], but with the user's choices for the messages' transactions.
+    pub fn with_isolation(
         connector: impl Into<Connector>,
         table: impl Into<Table>,
         connections: NonZeroUsize,
-        level: Option<IsolationLevel>,
+        isolation: Isolation,
     ) -> Self {
         let table = table.into();
         let slots = Semaphore::new(connections.get().min(Semaphore::MAX_PERMITS));
@@ -72,7 +70,7 @@ impl Store {
             shared: Arc::new(Shared {
                 route: Route::new(connector.into(), &table),
                 schema: table.schema,
-                isolation: Isolation::new(level),
+                isolation,
                 insert_strategy: InsertStrategy::default(),
                 slots: Arc::new(slots),
                 idle: Mutex::default(),

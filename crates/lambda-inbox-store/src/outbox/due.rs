@@ -67,7 +67,7 @@ pub async fn due(
     search: Search<'_>,
     time_left: Duration,
 ) -> sqlx::Result<Due> {
-    const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
+    const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
     let begin = match table.profile {
         // A handler may have switched the session to another role.
         Profile::Direct => format!(

@@ -37,7 +37,7 @@ pub struct FailedMessage {
 impl Connection {
     /// Writes a batch's failures in one round trip, and returns the connection if it is still
     /// usable. The server cancels the statement at `until`, except behind a pooler, where the
-    /// role's timeouts apply.
+    /// connection is closed instead.
     ///
     /// Cancel safe: dropping the future closes the connection, and either all rows are written or
     /// none.
@@ -65,16 +65,16 @@ impl Connection {
         sql: String,
         until: Instant,
     ) -> (Option<Self>, Result<Vec<PgRow>, FailureLogError>) {
-        let modes = IsolationLevel::ReadCommitted.modes_sql();
+        let level = IsolationLevel::ReadCommitted.mode_sql();
         let sql = match self.table().profile {
             // An earlier handler may have switched the session to a role that cannot write to the
             // inbox's tables.
             Profile::Direct => format!(
-                "{RESET_ROLE}; SET TRANSACTION {modes}; {}; {sql}",
+                "{RESET_ROLE}; SET TRANSACTION {level}; {}; {sql}",
                 local_settings_sql(until)
             ),
             // SET TRANSACTION would make RDS Proxy pin the session.
-            Profile::Pooled => format!("BEGIN {modes}; {sql}; COMMIT"),
+            Profile::Pooled => format!("BEGIN {level}; {sql}; COMMIT"),
         };
         let until = until + RESPONSE_GRACE_PERIOD;
         match timeout_at(until, self.simple_query(sql)).await {

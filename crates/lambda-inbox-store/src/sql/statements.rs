@@ -1,11 +1,13 @@
 //! The statements on the hot path, which are built once for the configured table.
 
 use crate::schema::{Layout, Profile, Schema, Table};
+use crate::sql::milliseconds;
 use crate::sql::parts::{
     HANDLER_LOCK_TIMEOUT, HAS_STANDBYS_SQL, key_condition, primary_key_columns, timestamp_sql,
 };
 use crate::sql::sets::{Insert, claim_many};
 use crate::sql::template::{PreparedStatement, Template};
+use std::time::Duration;
 
 #[derive(Debug)]
 pub(crate) struct Statements {
@@ -51,16 +53,19 @@ fn claim(table: &Table) -> PreparedStatement {
     let conflict_target = primary_key_columns(table.layout);
     let (timeouts, reset_for_handler) = match table.profile {
         Profile::Direct => (
-            " WHERE set_config('lock_timeout', ?8, true) IS NOT NULL \
-               AND set_config('statement_timeout', ?9, true) IS NOT NULL \
-               AND set_config('idle_in_transaction_session_timeout', ?10, true) IS NOT NULL",
+            format!(
+                " WHERE set_config('lock_timeout', ?8, true) IS NOT NULL \
+                   AND {}.limit_statement_time(?9::int4, true) \
+                   AND set_config('idle_in_transaction_session_timeout', ?10, true) IS NOT NULL",
+                table.schema.quoted()
+            ),
             format!(
                 ", CASE set_config('lock_timeout', NULL, true) \
                    WHEN '0' THEN set_config('lock_timeout', '{HANDLER_LOCK_TIMEOUT}', true) END, \
                  pg_advisory_unlock_all()"
             ),
         ),
-        Profile::Pooled => ("", String::new()),
+        Profile::Pooled => (String::new(), String::new()),
     };
     let sql = format!(
         "INSERT INTO {inbox} (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id) \
@@ -99,6 +104,16 @@ fn select_fingerprints(table: &Table) -> Template {
          FROM unnest(?2::text[], ?3::text[], ?4::int8[]) WITH ORDINALITY AS asked (source, message_id, sent_at, position) \
          ORDER BY position"
     ))
+}
+
+/// Returns a statement that limits `statement_timeout` to `limit`, for the transaction or else for
+/// the session. It returns no rows.
+pub(crate) fn limit_statements_sql(schema: &Schema, limit: Duration, is_local: bool) -> String {
+    format!(
+        "SELECT WHERE NOT {}.limit_statement_time({}, {is_local})",
+        schema.quoted(),
+        milliseconds(limit)
+    )
 }
 
 /// Returns SQL that makes the transaction's COMMIT wait until all earlier commits are on disk and

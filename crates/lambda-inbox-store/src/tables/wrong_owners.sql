@@ -41,6 +41,7 @@ WITH inbox AS (
         'lane_of(text, text)',
         'last_commit(text)',
         'let_only_the_inbox_commit(regclass)',
+        'limit_statement_time(integer, boolean)',
         'lock_call(text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
@@ -50,7 +51,6 @@ WITH inbox AS (
         'may_prune_now(text[], integer)',
         'members_of(jsonb)',
         'next_outbox_position()',
-        'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
         'note_prune(text, double precision, timestamp with time zone)',
         'note_reader(text, text, text)',
         'note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean)',
@@ -80,12 +80,12 @@ WITH inbox AS (
         'source_of(text, bytea)',
         'stop_retry(text, bigint)',
         'stored_id(text)',
-        'take_due(text, bigint)',
         'take_from(bytea, text, bigint, boolean, bigint, boolean)',
         'take_records(text, bigint, boolean, bigint, boolean)',
         'unknown_calls(text, uuid, integer)',
         'waiting_in(text, bigint, bigint, integer)',
         'waiting_sources(text)',
+        'watch_locks(boolean)',
         'why_unsendable(text, text, jsonb, text, integer, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.

@@ -79,9 +79,12 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
 /// Prints one line for a record to standard output. This replaces the log line when a developer
 /// runs the function locally with an event file.
 fn print_verdict(record: &Record, verdict: &Verdict) {
-    let id = record.id().unwrap_or("(none)");
+    let id = escape_controls(record.id().unwrap_or("(none)"));
     let outcome = verdict.outcome.as_str();
-    match (verdict.outcome, &verdict.reason) {
+    match (
+        verdict.outcome,
+        verdict.reason.as_deref().map(escape_controls),
+    ) {
         (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
         (Outcome::Mismatch, _) => println!(
             "{id}: mismatch: its key was already processed with another body; to send a new \
@@ -90,4 +93,13 @@ fn print_verdict(record: &Record, verdict: &Verdict) {
         (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
         (_, None) => println!("{id}: {outcome}"),
     }
+}
+
+/// Escapes control characters, because a message could otherwise send commands to the terminal.
+fn escape_controls(text: &str) -> String {
+    let escape = |character: char| match character.is_control() {
+        true => character.escape_debug().to_string(),
+        false => character.to_string(),
+    };
+    text.chars().map(escape).collect()
 }

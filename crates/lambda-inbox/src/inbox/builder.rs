@@ -20,7 +20,7 @@ use crate::settings::{
 use crate::sqs::redelivery::{Redelivery, VALID_DELAYS};
 use lambda_inbox_connect::Connector;
 use lambda_inbox_store::{
-    Consumer, Ignored, IsolationLevel, Layout, ParkingPolicy, Profile, Schema, Table,
+    Consumer, Ignored, Isolation, IsolationLevel, Layout, ParkingPolicy, Profile, Schema, Table,
 };
 use std::fmt;
 use std::num::NonZeroUsize;
@@ -41,8 +41,7 @@ pub struct InboxBuilder {
     /// `None` only if this builder is wrapped by the DynamoDB or Redis builder.
     pub(super) connector: Option<Connector>,
     pub(super) table: Table,
-    /// `None` if the user has not chosen a level.
-    pub(super) isolation_level: Option<IsolationLevel>,
+    pub(super) isolation: Isolation,
     /// `None` if the user has not set the number of connections.
     pub(super) connections: Option<usize>,
     pub(super) key_strategy: KeyStrategy,
@@ -216,12 +215,13 @@ impl InboxBuilder {
     }
 
     /// Sets how many connections an execution environment holds, and therefore how many messages
-    /// run at the same time. With more than one, a message that hangs does not block the others,
-    /// but handlers that read a row and then update it must lock that row with `FOR UPDATE`.
+    /// run at the same time. With more than one, a batch finishes sooner and a message that hangs
+    /// does not delay the others, but at READ COMMITTED, handlers that read a row and then update
+    /// it must lock that row with `FOR UPDATE`.
     /// [`once`](crate::once()) opens one more connection. The total across all environments must
     /// stay below the server's `max_connections`.
     ///
-    /// Defaults to 2. On Lambda Managed Instances, the default is 2 per concurrent invocation, up
+    /// Defaults to 1. On Lambda Managed Instances, the default is 1 per concurrent invocation, up
     /// to 32.
     pub fn connections(mut self, connections: usize) -> Self {
         self.connections = Some(connections);
@@ -229,8 +229,7 @@ impl InboxBuilder {
     }
 
     /// Sets the isolation level of each message's transaction, which begins before the handler
-    /// runs. Defaults to READ COMMITTED, **even if the default of the database, the role or the
-    /// connection is stricter**. In that case, the inbox logs a warning unless you choose a level.
+    /// runs. Defaults to the session's `default_transaction_isolation`.
     ///
     /// ```
     /// # use lambda_inbox::{Inbox, IsolationLevel, sqlx::postgres::PgConnectOptions};
@@ -242,14 +241,20 @@ impl InboxBuilder {
     /// ```
     ///
     /// If the handler returns a serialization failure, or the COMMIT has one, the message is retried
-    /// up to three times and then left for redelivery. If most messages change the same row, use
-    /// one [connection](Self::connections).
-    ///
-    /// Above READ COMMITTED, the claim takes the transaction's snapshot. **A handler that runs
-    /// `LOCK TABLE` or takes an advisory lock then reads the rows from before that lock**, so choose
-    /// `ReadCommitted` for such code.
+    /// up to three times and then left for redelivery.
     pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
-        self.isolation_level = Some(level);
+        self.isolation.level = Some(level);
+        self
+    }
+
+    /// Sets whether a message may commit above READ COMMITTED although its handler has locked a
+    /// table, or at REPEATABLE READ has taken an advisory lock. Defaults to `false`.
+    ///
+    /// At these levels, the claim takes the transaction's snapshot before the handler runs, so a
+    /// read after such a lock returns the rows from before it. Enable this if no read relies on the
+    /// lock, as with TRUNCATE or DDL. Otherwise choose [`IsolationLevel::ReadCommitted`].
+    pub fn allow_late_locks(mut self, allow: bool) -> Self {
+        self.isolation.allows_late_locks = allow;
         self
     }
 
@@ -358,9 +363,14 @@ impl InboxBuilder {
         let connections = ConnectionBudget::for_this_process(self.connections)
             .ok_or(BuildError::NoConnections)?;
         let connector = self.connector.take().expect("the connector is set");
-        let level = self.isolation_level;
+        let isolation = self.isolation;
         let settings = self.into_settings(connections.per_invocation)?;
-        let database = Database::new(connector, Arc::clone(&settings), connections.total, level);
+        let database = Database::new(
+            connector,
+            Arc::clone(&settings),
+            connections.total,
+            isolation,
+        );
         Ok(Inbox {
             settings,
             database,

@@ -105,7 +105,7 @@ pub(crate) fn builder(
         sends_outbox: read_sqs_setting(&env, SEND_OUTBOX, switch)? == Some(true),
         consumer,
         connector,
-        isolation_level: None,
+        isolation: lambda_inbox_store::Isolation::default(),
         key_strategy: KeyStrategy::default(),
         may_differ: Vec::new(),
         envelopes: Vec::new(),

@@ -5,7 +5,7 @@ use crate::settings::Settings;
 #[cfg(feature = "poll")]
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::Connector;
-use lambda_inbox_store::{Consumer, IsolationLevel, Store};
+use lambda_inbox_store::{Consumer, Isolation, Store};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,7 +37,7 @@ impl Database {
         connector: Connector,
         settings: Arc<Settings>,
         connections: NonZeroUsize,
-        level: Option<IsolationLevel>,
+        isolation: Isolation,
     ) -> Arc<Self> {
         let mut names = CONSUMER_NAMES
             .lock()
@@ -47,7 +47,7 @@ impl Database {
         }
         let table = settings.table.clone();
         let database = Arc::new(Self {
-            store: Store::with_isolation_level(connector, table, connections, level),
+            store: Store::with_isolation(connector, table, connections, isolation),
             settings,
             last_checks: Mutex::default(),
         });

@@ -2,7 +2,7 @@
 
 use crate::{create_database, rows};
 use lambda_inbox::sqlx::{self, PgPool};
-use lambda_inbox::{InboxEvent, Message, handler_fn};
+use lambda_inbox::{Inbox, InboxEvent, Message, handler_fn};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::TestDatabase;
@@ -15,9 +15,10 @@ use std::time::Duration;
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn the_inbox_uses_the_pools_options_and_is_migrated_beside_sqlxs_migrator() {
+async fn the_inbox_is_migrated_beside_sqlxs_migrator() {
     let database = TestDatabase::create().await.unwrap();
-    let pool = PgPool::connect_lazy_with(database.options().options([("search_path", "shop")]));
+    let options = database.options().options([("search_path", "shop")]);
+    let pool = PgPool::connect_lazy_with(options.clone());
     let create_schema = sqlx::query("CREATE SCHEMA shop");
     create_schema.execute(&pool).await.unwrap();
     let refund = handler_fn(async |sale: &Message<i64>, tx| {
@@ -25,7 +26,8 @@ async fn the_inbox_uses_the_pools_options_and_is_migrated_beside_sqlxs_migrator(
         insert.bind(sale.body).execute(tx).await?;
         Ok(())
     });
-    let service = setup::inbox_from(&pool).unwrap().handler(refund);
+    let inbox = Inbox::builder("sales", options).build().unwrap();
+    let service = inbox.handler(refund);
     let mut consumer = InProcess::<_, InboxEvent>::new(service);
     let batch = event([Record::new("7")]);
     for _ in 0..2 {
@@ -63,7 +65,7 @@ async fn run_function_with_own_setup() {
 
     let database = create_database().await;
     let pool = PgPool::connect_lazy_with(database.options());
-    let inbox = setup::inbox_from(&pool).unwrap();
+    let inbox = Inbox::builder("sales", database.options()).build().unwrap();
     let service = inbox.handler(handler_fn(async move |_: &Message<i64>, _| {
         let insert = sqlx::query("INSERT INTO sale (item) VALUES (1)");
         insert.execute(&pool).await?;

@@ -8,7 +8,7 @@ use crate::doctor::report::Report;
 use lambda_inbox_connect::facts::INVOCATIONS_DEFAULT;
 
 /// The default number of connections that the inbox opens in each execution environment.
-const CONNECTIONS_DEFAULT: u64 = 2;
+const CONNECTIONS_DEFAULT: u64 = 1;
 
 /// Compares the SQS consumers' peak connection count with the server's `max_connections`, if that
 /// is known. The finding is attached to the mapping that needs the most connections.

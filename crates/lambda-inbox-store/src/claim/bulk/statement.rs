@@ -11,12 +11,13 @@ use crate::claim::rows::{Columns, SetResult, sorted_indexes};
 use crate::claim::{
     CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, Hints, RowClaim, Settled,
 };
-use crate::connection::{Connection, IsolationLevel};
+use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::{Entry, Status, without_bom};
 use crate::schema::{Profile, Table};
 use crate::sql::milliseconds;
 use crate::sql::sets::{Insert, NOTHING_FRESH, composed_sql};
+use crate::sql::statements::limit_statements_sql;
 use sqlx::{AssertSqlSafe, Row, SqlSafeStr, SqlStr};
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
@@ -24,32 +25,10 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// The `statement_timeout` of a composed statement. It is set for the session, because setting it
-/// for each invocation would cost a round trip. The client enforces its own deadline by closing the
-/// socket.
+/// The longest `statement_timeout` of a composed statement. It is set for the session, because
+/// setting it for each invocation would cost a round trip. The client enforces its own deadline by
+/// closing the socket.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns the SQL that removes whatever a trigger or a function left in the session, especially
-/// advisory locks, and restores the settings for the next statement.
-fn clean_up_sql(level: IsolationLevel) -> String {
-    format!(
-        "{CLEAN_UP_SQL}; {}; SELECT pg_advisory_unlock_all()",
-        session_settings_sql(level)
-    )
-}
-
-/// Returns the SQL that sets the session defaults for the statement's implicit transaction. The
-/// last setting keeps message bodies out of the server's log.
-fn session_settings_sql(level: IsolationLevel) -> String {
-    format!(
-        "SET SESSION CHARACTERISTICS AS TRANSACTION {}; \
-         SELECT set_config('synchronous_commit', 'on', false) \
-           WHERE current_setting('synchronous_commit') <> 'remote_apply'; \
-         SET statement_timeout = {}; SET log_parameter_max_length_on_error = 0",
-        level.modes_sql(),
-        milliseconds(STATEMENT_TIMEOUT)
-    )
-}
 
 /// Commits a claim whose messages are all ignored or duplicates, so that the user's statement does
 /// not have to run.
@@ -232,7 +211,7 @@ impl Connection {
             // sqlx cannot send anything until it has read the rest of the failed response, so the
             // clean-up has to be awaited here.
             Ok(Err(error)) => {
-                let sql = clean_up_sql(self.handler_isolation_level());
+                let sql = self.clean_up_sql();
                 match timeout_at(limits.until, self.simple_query(sql)).await {
                     Ok(Ok(_)) => failed(error, Some(self)),
                     Ok(Err(_)) | Err(_) => failed(error, None),
@@ -242,13 +221,38 @@ impl Connection {
         }
     }
 
-    /// Sends [`clean_up_sql`] without waiting for its response, which the next query reads. Does
-    /// nothing behind a pooler.
+    /// Returns the SQL that removes whatever a trigger or a function left in the session, especially
+    /// advisory locks, and restores the settings for the next statement.
+    fn clean_up_sql(&self) -> String {
+        let settings = self.session_settings_sql();
+        format!("{CLEAN_UP_SQL}; {settings}; SELECT pg_advisory_unlock_all()")
+    }
+
+    /// Returns the SQL that sets the session defaults for the statement's implicit transaction. The
+    /// last setting keeps message bodies out of the server's log.
+    fn session_settings_sql(&self) -> String {
+        let set_level = self.shared.isolation.level.map(|level| {
+            format!(
+                "SET SESSION CHARACTERISTICS AS TRANSACTION {}; ",
+                level.mode_sql()
+            )
+        });
+        format!(
+            "{}SELECT set_config('synchronous_commit', 'on', false) \
+               WHERE current_setting('synchronous_commit') <> 'remote_apply'; \
+             {}; SET log_parameter_max_length_on_error = 0",
+            set_level.unwrap_or_default(),
+            limit_statements_sql(&self.table().schema, STATEMENT_TIMEOUT, false)
+        )
+    }
+
+    /// Sends [`clean_up_sql`](Self::clean_up_sql) without waiting for its response, which the next
+    /// query reads. Does nothing behind a pooler.
     async fn send_clean_up(&mut self) {
         if self.is_pooled() {
             return;
         }
-        let mut sending = Box::pin(self.simple_query(clean_up_sql(self.handler_isolation_level())));
+        let mut sending = Box::pin(self.simple_query(self.clean_up_sql()));
         poll_fn(|context| {
             let _ = sending.as_mut().poll(context);
             Poll::Ready(())
@@ -303,11 +307,11 @@ impl Connection {
             let check = self.table().check_sql();
             format!(
                 "{CLEAN_UP_SQL}; {check}; {}; {HAS_CITUS_SQL}",
-                session_settings_sql(self.handler_isolation_level())
+                self.session_settings_sql()
             )
         };
         let until = self.first_response_deadline(until, Duration::ZERO);
-        match timeout_at(until, self.query_and_check_level(sql)).await {
+        match timeout_at(until, self.simple_query(sql)).await {
             Ok(Ok(rows)) => {
                 self.session.has_citus = rows.last().and_then(|row| row.try_get(0).ok());
                 self.session.has_statement_settings = true;
@@ -372,7 +376,7 @@ impl Connection {
                 .send_statement(statement, rows, limits.claim_wait)
                 .await;
         }
-        let begin = self.begin_sql(self.handler_isolation_level(), limits);
+        let begin = self.begin_sql(self.shared.isolation.level, limits);
         let begun = self.simple_query(begin).await;
         begun.map_err(|error| StoreError::new(Stage::Begin, error))?;
         let claims = self

@@ -47,10 +47,9 @@ mod tests {
     #[test]
     fn the_default_follows_the_invocations_up_to_its_bound_and_a_chosen_number_is_the_total() {
         for (chosen, invocations, expected) in [
-            (None, 1, (2, 2)),
-            (None, 8, (16, 2)),
-            (None, 16, (32, 2)),
-            (None, 512, (32, 2)),
+            (None, 1, (1, 1)),
+            (None, 8, (8, 1)),
+            (None, 512, (32, 1)),
             (Some(1), 1, (1, 1)),
             (Some(10), 1, (10, 10)),
             (Some(64), 16, (64, 64)),

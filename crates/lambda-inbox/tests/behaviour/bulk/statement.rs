@@ -214,13 +214,12 @@ async fn a_lost_reply_stays_in_doubt_whatever_the_second_try_meets() {
 }
 
 #[tokio::test]
-async fn a_statement_runs_under_the_inboxs_own_isolation() {
+async fn a_statement_has_the_roles_isolation_level_and_a_durable_commit() {
     let world = World::new().await;
     let role = world
         .database
         .create_role(&[
             ("default_transaction_isolation", "serializable"),
-            ("default_transaction_read_only", "on"),
             ("synchronous_commit", "off"),
         ])
         .await
@@ -244,7 +243,7 @@ async fn a_statement_runs_under_the_inboxs_own_isolation() {
         world.deliver(&service, MINUTE, batch([("m-1", "1")])).await,
         Ok(vec![])
     );
-    let as_it_should_be = "SELECT count(*) FROM effect WHERE message_id = 'read committed on'";
+    let as_it_should_be = "SELECT count(*) FROM effect WHERE message_id = 'serializable on'";
     assert_eq!(world.count(as_it_should_be).await, 1);
 }
 

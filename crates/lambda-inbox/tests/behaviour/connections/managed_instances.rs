@@ -13,10 +13,10 @@ use tower::ServiceExt;
 
 /// A test cannot change its own environment, so it runs again in a process that has the variable.
 #[tokio::test]
-async fn each_invocation_gets_the_usual_two_connections() {
+async fn each_invocation_gets_a_connection_of_its_own() {
     const VARIABLE: &str = "AWS_LAMBDA_MAX_CONCURRENCY";
     if std::env::var_os(VARIABLE).is_none() {
-        let name = "connections::managed_instances::each_invocation_gets_the_usual_two_connections";
+        let name = "connections::managed_instances::each_invocation_gets_a_connection_of_its_own";
         let mut again = Command::new(std::env::current_exe().unwrap());
         let output = again.args(["--exact", name]).env(VARIABLE, "4").output();
         let output = String::from_utf8(output.await.unwrap().stdout).unwrap();
@@ -24,7 +24,7 @@ async fn each_invocation_gets_the_usual_two_connections() {
     }
     let world = World::new().await;
     let proxy = world.proxy().await;
-    let all = Arc::new(Barrier::new(8));
+    let all = Arc::new(Barrier::new(4));
     let handler = handler_fn(async move |message: &Message<String>, tx| {
         all.wait().await;
         store_id(message, tx).await
@@ -36,7 +36,7 @@ async fn each_invocation_gets_the_usual_two_connections() {
         invoke(&service, MINUTE, many(ids.iter().map(String::as_str)))
     });
     assert_eq!(join_all(invocations).await, vec![Ok(vec![]); 4]);
-    assert_eq!((world.effects().await, proxy.connections()), (16, 8));
+    assert_eq!((world.effects().await, proxy.connections()), (16, 4));
 }
 
 #[tokio::test]

@@ -151,12 +151,8 @@ async fn the_claims_wait_is_the_roles_own_and_what_it_lacks_is_named_once() {
     drop(holder);
 
     let log = lines.text();
-    assert_eq!(log.matches("ALTER ROLE").count(), 3, "{log}");
-    for missing in [
-        "statement_timeout",
-        "idle_in_transaction",
-        "client_connection_check",
-    ] {
+    assert_eq!(log.matches("ALTER ROLE").count(), 2, "{log}");
+    for missing in ["idle_in_transaction", "client_connection_check"] {
         assert!(log.contains(missing), "{missing}: {log}");
     }
 }

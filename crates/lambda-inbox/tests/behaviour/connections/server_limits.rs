@@ -83,7 +83,7 @@ async fn forty_environments_on_a_server_for_twenty_lose_nothing_and_double_nothi
 }
 
 #[tokio::test]
-async fn a_server_that_is_read_only_by_default_from_now_on_changes_nothing() {
+async fn a_server_that_is_read_only_by_default_from_now_on_stops_a_warm_function() {
     let cluster = Cluster::start().await.unwrap();
     let world = World::on(TestDatabase::create_on(&cluster.options()).await.unwrap()).await;
     let service = world.inbox().build().unwrap().text_handler(store_effect);
@@ -103,13 +103,9 @@ async fn a_server_that_is_read_only_by_default_from_now_on_changes_nothing() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
 
-    assert_eq!(
-        world.deliver(&service, MINUTE, one("m-2")).await,
-        Ok(vec![])
-    );
-    let fresh = world.inbox().build().unwrap().text_handler(store_effect);
-    assert_eq!(world.deliver(&fresh, MINUTE, one("m-3")).await, Ok(vec![]));
-    assert_eq!(world.effects().await, 3);
+    let error = invoke(&service, MINUTE, one("m-2")).await.unwrap_err();
+    assert!(error.contains("default_transaction_read_only"), "{error}");
+    assert_eq!(world.effects().await, 1);
 }
 
 async fn setting(connection: &mut PgConnection) -> String {

@@ -372,3 +372,51 @@ async fn a_shared_type_and_a_wrapper_for_any_body_are_handlers() {
         .await;
     assert_eq!((answer, world.effects().await), (Ok(vec![]), 1));
 }
+
+#[tokio::test]
+async fn a_value_that_postgres_quotes_is_not_in_the_reason() {
+    async fn cast(message: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        let (name, value) = message.body.split_once(' ').unwrap();
+        let query = sqlx::query(sqlx::AssertSqlSafe(format!("SELECT $1::text::{name}")));
+        query.bind(value).execute(tx).await?;
+        Ok(())
+    }
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(cast);
+    for (body, expected) in [
+        (
+            "int 4111 1111",
+            "invalid input syntax for type integer... (SQLSTATE 22P02)",
+        ),
+        ("int2 41111111", "value ... (SQLSTATE 22003)"),
+        (
+            "date 4111-41-11",
+            "date/time field value out of range... (SQLSTATE 22008)",
+        ),
+    ] {
+        let record = Record::new(body);
+        let batch = event([record]);
+        world.deliver(&service, MINUTE, batch).await.unwrap();
+        assert_eq!(world.reports().remove(0).reason.unwrap(), expected);
+    }
+}
+
+#[tokio::test]
+async fn by_default_messages_run_one_at_a_time() {
+    let world = World::new().await;
+    let inbox = lambda_inbox::Inbox::builder("payments", world.database.options());
+    let count_earlier = lambda_inbox::handler_fn(async |_: &Message<String>, tx| {
+        let sql = "INSERT INTO effect (message_id) SELECT (SELECT count(*) FROM effect) FROM pg_sleep(0.02)";
+        sqlx::raw_sql(sql).execute(tx).await?;
+        Ok(())
+    });
+    let service = inbox.build().unwrap().text_handler(count_earlier);
+    let batch = crate::support::many(["a", "b", "c", "d", "e", "f"]);
+    assert_eq!(world.deliver(&service, MINUTE, batch).await, Ok(vec![]));
+    assert_eq!(
+        world
+            .count("SELECT count(DISTINCT message_id) FROM effect")
+            .await,
+        6
+    );
+}

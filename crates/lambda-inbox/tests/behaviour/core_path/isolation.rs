@@ -1,5 +1,5 @@
-//! The transaction says what it is: no default of the role or the session changes the promise, and
-//! nothing leaks from one message to the next.
+//! No default of the role or the session makes a message run twice, and nothing leaks from one
+//! message to the next.
 
 use crate::support::{MINUTE, World, many, one, store_effect};
 use futures_util::future::join;
@@ -23,11 +23,9 @@ async fn role_defaults_change_nothing() {
     for (name, value) in [
         ("default_transaction_isolation", "repeatable read"),
         ("default_transaction_isolation", "serializable"),
-        ("default_transaction_read_only", "on"),
         ("default_transaction_deferrable", "on"),
         ("synchronous_commit", "off"),
         ("lock_timeout", "1ms"),
-        ("statement_timeout", "1ms"),
         ("search_path", "nowhere"),
         ("standard_conforming_strings", "off"),
         ("timezone", "Asia/Kolkata"),
@@ -39,7 +37,7 @@ async fn role_defaults_change_nothing() {
         let service = inbox().text_handler(look_and_store);
         let rival = inbox().text_handler(look_and_store);
 
-        // Two deliveries at once: REPEATABLE READ would answer the second with 40001.
+        // Two deliveries at once: REPEATABLE READ answers the second with 40001, which is retried.
         let (a, b) = join(
             crate::support::invoke(&service, MINUTE, many(["m-1", "m-2"])),
             crate::support::invoke(&rival, MINUTE, many(["m-2", "m-1"])),
@@ -84,14 +82,14 @@ async fn look_and_store(
     message: &Message<String>,
     connection: &mut PgConnection,
 ) -> Result<(), HandlerError> {
-    let settings: String = sqlx::query_scalar(
-        "SELECT concat_ws(' ', current_setting('transaction_isolation'), \
-         current_setting('transaction_read_only'))",
+    let has_the_roles_level: bool = sqlx::query_scalar(
+        "SELECT current_setting('transaction_isolation') = reset_val FROM pg_settings \
+         WHERE name = 'default_transaction_isolation'",
     )
     .fetch_one(&mut *connection)
     .await?;
-    if settings != "read committed off" {
-        return Err(format!("the transaction is {settings}").into());
+    if !has_the_roles_level {
+        return Err("the transaction has another isolation level".into());
     }
     sqlx::query("INSERT INTO public.effect (message_id) VALUES ($1)")
         .bind(message.message_id())
@@ -100,9 +98,8 @@ async fn look_and_store(
     Ok(())
 }
 
-/// On a busy server, what the inbox sends between two messages takes longer than that.
 #[tokio::test]
-async fn a_roles_short_statement_timeout_stops_none_of_the_inboxs_own_statements() {
+async fn a_roles_short_statement_timeout_does_not_stop_a_migration_or_a_prune() {
     let world = World::new().await;
     let short = [("statement_timeout", "1ms")];
     let role = world.database.create_role(&short).await.unwrap();

@@ -1,6 +1,5 @@
-//! Messages run at the isolation level that the user chooses, and a weaker level is never silent.
+//! Messages run at the isolation level that the user chooses, or else at the session's.
 
-use crate::observability::telemetry::Lines;
 use crate::support::handler_kinds::KINDS;
 use crate::support::{MINUTE, World, ask, invoke};
 use futures_util::future::{join, join3};
@@ -9,11 +8,9 @@ use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered};
 use lambda_inbox::{Connector, InboxBuilder, Message, Outcome, handler_fn, once};
-use lambda_inbox_testkit::consumer::{Consumer, InProcess};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
 use serde_json::Value;
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -23,7 +20,7 @@ const STOCK: &str = "CREATE TABLE stock AS SELECT 0 AS units; \
     ALTER TABLE effect ADD level text DEFAULT current_setting('transaction_isolation'); \
     CREATE FUNCTION restock() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS $$ \
     DECLARE seen int := (SELECT units FROM stock); \
-    BEGIN PERFORM pg_advisory_xact_lock(7); UPDATE stock SET units = seen + 1; RETURN NEW; END $$; \
+    BEGIN PERFORM pg_advisory_lock(7), pg_advisory_unlock(7); UPDATE stock SET units = seen + 1; RETURN NEW; END $$; \
     CREATE TRIGGER restock BEFORE INSERT ON effect FOR EACH ROW EXECUTE FUNCTION restock()";
 
 async fn world() -> World {
@@ -164,7 +161,7 @@ async fn the_retry_after_a_serialization_failure_repeats_no_call_and_no_publishe
 }
 
 #[tokio::test]
-async fn neither_a_level_nor_the_check_of_the_default_takes_a_round_trip() {
+async fn no_level_takes_a_round_trip() {
     let world = world().await;
     let mut counts = Vec::new();
     for level in [None, Some(ReadCommitted), Some(Serializable)] {
@@ -183,61 +180,31 @@ async fn neither_a_level_nor_the_check_of_the_default_takes_a_round_trip() {
     assert_eq!(counts, [counts[0]; 3]);
 }
 
-/// Returns the warnings that name the option, for each kind of handler.
-async fn count_warnings(inbox: impl Fn() -> InboxBuilder) -> Vec<usize> {
-    let mut counts = Vec::new();
-    for (kind, serve) in KINDS {
-        let lines = Lines::default();
-        let subscriber = tracing_subscriber::fmt().with_writer(lines.clone());
-        let _here = lambda_inbox_testkit::log::capture(subscriber.finish());
-        let service = serve(inbox().connections(2));
-        for _ in 0..2 {
-            let answer = invoke(&service, MINUTE, new_messages(2)).await;
-            assert_eq!(answer, Ok(vec![]), "{kind}");
-        }
-        let log = lines.text();
-        let is_warning = |line: &&str| line.contains("WARN") && line.contains("::isolation_level");
-        counts.push(log.lines().filter(is_warning).count());
-    }
-    counts
-}
-
 #[tokio::test]
-async fn a_stricter_default_causes_one_warning_unless_a_level_is_chosen() {
-    let world = World::new().await;
+async fn without_a_chosen_level_handlers_run_at_the_sessions_default() {
+    let world = world().await;
     let pooled = || world.inbox_on(Connector::from(world.database.options()).pooled());
-    for (default, expected) in [
-        ("read committed", 0),
-        ("repeatable read", 1),
-        ("serializable", 1),
-    ] {
+    for default in ["repeatable read", "serializable"] {
         let setting = format!("default_transaction_isolation = '{default}'");
         set_default(&world, &setting).await;
-        assert_eq!(count_warnings(|| world.inbox()).await, [expected; 3]);
-        assert_eq!(count_warnings(pooled).await, [expected; 3]);
-        let chosen = || world.inbox().isolation_level(ReadCommitted);
-        assert_eq!(count_warnings(chosen).await, [0; 3]);
+        for (kind, serve) in KINDS {
+            for (inbox, expected) in [
+                (world.inbox(), format!("103 at {default}")),
+                (pooled(), format!("103 at {default}")),
+                (
+                    world.inbox().isolation_level(ReadCommitted),
+                    "3 at read committed".to_owned(),
+                ),
+            ] {
+                let service = serve(inbox);
+                let rival = close_gate(&world).await;
+                let delivery = invoke(&service, MINUTE, new_messages(3));
+                let (answer, ()) = join(delivery, overtake(&world, rival)).await;
+                assert_eq!(answer, Ok(vec![]), "{kind}");
+                assert_eq!(take_result(&world).await, expected, "{kind}");
+            }
+        }
     }
-}
-
-/// The test runs itself in a second process, whose output it reads.
-#[tokio::test]
-async fn the_test_kit_shows_the_warning_for_a_test_that_passes() {
-    const IS_CHILD: &str = "ISOLATION_LEVEL_CHILD";
-    if std::env::var_os(IS_CHILD).is_some() {
-        let world = World::new().await;
-        set_default(&world, "default_transaction_isolation = serializable").await;
-        let mut function = InProcess::new(KINDS[0].1(world.inbox()));
-        let _ = function.invoke(new_messages(1), MINUTE).await;
-        return;
-    }
-    let mut child = Command::new(std::env::current_exe().unwrap());
-    child.arg("core_path::isolation_level::the_test_kit_shows");
-    child.env(IS_CHILD, "on").env_remove("RUST_LOG");
-    let output = child.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(printed.contains("::isolation_level"), "{output:?}");
 }
 
 #[tokio::test]

@@ -32,22 +32,17 @@ async fn records_stay_due_if_the_invocation_that_has_taken_them_dies() {
         .deliver(&wrong, MINUTE, Source::Kafka.event(&items("a1 a2 a3 a4")))
         .await
         .unwrap();
-    // Two deaths: the second is the doing of the first record alone.
-    let die = "SELECT lambda_inbox.take_due('payments', -1)";
+    // The reservation has expired, and nobody has released it.
+    let die = "SELECT lambda_inbox.take_records('payments', -1, false, 300, true)";
     sql(
         &world,
-        &format!("UPDATE lambda_inbox.inbox_parked SET status = 'due'; {die}; {die}"),
+        &format!("UPDATE lambda_inbox.inbox_parked SET status = 'due'; {die}"),
     )
     .await;
     let service = BOOKING[0](world.inbox());
-    world
-        .deliver(&service, MINUTE, Source::Kafka.event(&[]))
-        .await
-        .unwrap();
-    assert_eq!(booked(&world).await, "a2 a3 a4");
-    assert_eq!(statuses(&world).await, [("parked".into(), 1)]);
-    assert_eq!(run_again(&world, &service).await, Ok(vec![]));
-    assert_eq!(booked(&world).await, "a2 a3 a4 a1");
+    let wake = json!({"lambdaInbox": "parked"});
+    assert_eq!(world.deliver(&service, MINUTE, wake).await, Ok(vec![]));
+    assert_eq!(booked(&world).await, "a1 a2 a3 a4");
 }
 
 #[tokio::test]

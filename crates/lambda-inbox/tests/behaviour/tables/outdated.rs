@@ -15,7 +15,7 @@ const ROWS: &str = "SELECT concat_ws(' ', (SELECT count(*) FROM effect), (SELECT
 #[tokio::test]
 async fn an_invocation_fails_and_stores_nothing_until_the_tables_are_migrated() {
     let world = World::unmigrated(TestDatabase::create().await.unwrap());
-    let dump = include_str!("../../formats/27.sql");
+    let dump = include_str!("../../formats/28.sql");
     ask(&mut world.admin().await, dump).await.unwrap();
     let mut admin = world.admin().await;
     ask(&mut admin, EFFECT_TABLE).await.unwrap();
