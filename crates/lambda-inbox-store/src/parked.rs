@@ -202,7 +202,7 @@ impl Connection {
 /// An invocation begins with `FailedBefore` or `Sources`, so these two check the schema's version
 /// before anything is written.
 fn request_sql(schema: &Schema, consumer: &Consumer, request: &Parking<'_>) -> String {
-    let version_check = schema.require_current_sql();
+    let version_check = schema.require_supported_sql();
     let schema = &schema.quoted();
     let arguments = Arguments::default().text(Some(consumer.as_str()));
     let uuid_array = |ids: &[Uuid]| {

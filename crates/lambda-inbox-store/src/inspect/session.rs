@@ -2,7 +2,7 @@
 
 use crate::schema::{OutdatedSchema, Schema};
 use crate::sql::fetch;
-use crate::tables::ddl::exists_and_is_current_sql;
+use crate::tables::ddl::exists_and_is_supported_sql;
 use sqlx::PgConnection;
 
 /// Sets the session's default isolation level to READ COMMITTED and checks the schema's version, in
@@ -18,7 +18,7 @@ pub async fn start_session(
 ) -> sqlx::Result<Result<(), OutdatedSchema>> {
     let sql = format!(
         "SET default_transaction_isolation = 'read committed'; SELECT {}",
-        exists_and_is_current_sql(schema)
+        exists_and_is_supported_sql(schema)
     );
     let (is_current,): (bool,) = fetch(connection, &sql).await?;
     Ok(is_current.then_some(()).ok_or(OutdatedSchema))

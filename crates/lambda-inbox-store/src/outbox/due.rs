@@ -22,6 +22,9 @@ const ROWS_MAX: usize = 100;
 /// How long a search may continue after the time for sending is over.
 const SEARCH_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
+/// Longer times are shortened to this, because Postgres limits its timeouts to 24 days.
+const TIME_LEFT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// A message group: its destination and its name.
 pub type Group = (String, String);
 
@@ -68,6 +71,7 @@ pub async fn due(
     time_left: Duration,
 ) -> sqlx::Result<Due> {
     const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
+    let time_left = time_left.min(TIME_LEFT_MAX);
     let begin = match table.profile {
         // A handler may have switched the session to another role.
         Profile::Direct => format!(
@@ -78,7 +82,8 @@ pub async fn due(
         // A search by id usually runs on a consumer's reused connection, where a SET would make RDS
         // Proxy pin the session. So the planner settings are omitted, and until the next ANALYZE
         // the search may scan the whole backlog. The consumer gives up on such a scan after two
-        // seconds, and leaves the messages to the relay (the scheduled sender).
+        // seconds, and leaves the messages to the relay (the scheduled sender). `lock_unsent` sets
+        // its timeouts inside the function, which pins nothing.
         Profile::Pooled if search.only.is_some() => BEGIN.to_owned(),
         Profile::Pooled => format!("{BEGIN}; {FORCE_INDEX_SCAN}"),
     };
@@ -123,6 +128,7 @@ fn due_sql(schema: &Schema, search: Search<'_>, time_left: Duration) -> String {
         ),
         Some(_) => (first_for_each_id_sql(&outbox), String::new()),
     };
+    let version_check = schema.require_supported_sql();
     let schema = schema.quoted();
     let time_left_ms = milliseconds(time_left);
     let sql = format!(
@@ -133,7 +139,7 @@ fn due_sql(schema: &Schema, search: Search<'_>, time_left: Duration) -> String {
            WHERE first.destination <> ALL (?2::text[]) LIMIT {ROWS_MAX}) {unordered_sql}) \
          SELECT max(destination) AS last_destination, max(group_id) AS last_group, {schema}.lock_unsent(\
            ARRAY(SELECT id FROM head ORDER BY due_at, id), '{{}}', '{time_left_ms} ms') AS due \
-         FROM first WHERE step = {ROWS_MAX}"
+         FROM first WHERE step = {ROWS_MAX} HAVING {version_check}"
     );
     Template(sql).render(&arguments)
 }

@@ -128,8 +128,10 @@ fn log_failures_sql(schema: &Schema, consumer: &Consumer, failed: &[FailedMessag
     let sql = format!(
         "SELECT {}.log_failure(?1, source, message_id, delivery, outcome, state, error, receive_count) \
          FROM unnest(?2::bytea[], ?3::bytea[], ?4::bytea[], ?5::text[], ?6::text[], ?7::bytea[], ?8::int4[]) \
-           AS failure (source, message_id, delivery, outcome, state, error, receive_count)",
-        schema.quoted()
+           AS failure (source, message_id, delivery, outcome, state, error, receive_count) \
+         WHERE {}",
+        schema.quoted(),
+        schema.require_supported_sql()
     );
     Template(sql).render(&arguments)
 }

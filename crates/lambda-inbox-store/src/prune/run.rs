@@ -139,8 +139,8 @@ impl<'a> Run<'a> {
             .await
             .map_err(|error| self.classify_error(error))?;
         let key = lock_key_sql(self.schema, "prune");
-        let is_current = ddl::exists_and_is_current_sql(self.schema);
-        let sql = format!("SELECT {is_current}, pg_advisory_xact_lock({key})");
+        let is_supported = ddl::exists_and_is_supported_sql(self.schema);
+        let sql = format!("SELECT {is_supported}, pg_advisory_xact_lock({key})");
         let locked = fetch(self.connection, &sql).await;
         match commit_or_roll_back(self.connection, locked).await {
             Ok((true,)) => Ok(()),

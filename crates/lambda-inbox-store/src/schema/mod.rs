@@ -129,7 +129,7 @@ impl Table {
         // Every new direct connection runs this query, so it avoids joins and aggregates, which
         // would make the session load much more of the catalog.
         let table_oid = format!("'{inbox}'::regclass::oid");
-        let version_check = self.schema.require_current_sql();
+        let version_check = self.schema.require_supported_sql();
         format!(
             "SELECT {version_check}, \
              1 / (EXISTS (SELECT FROM pg_constraint WHERE conrelid = {table_oid} AND contype = 'p') \

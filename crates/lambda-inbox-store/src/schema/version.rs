@@ -17,15 +17,15 @@ impl Schema {
     ///
     /// It looks for a function instead of reading the table `migration`, because a consumer's role
     /// cannot read that table, and a logical subscriber has its rows without the functions.
-    pub(crate) fn is_current_sql(&self) -> String {
+    pub(crate) fn is_supported_sql(&self) -> String {
         let schema = self.quoted();
         format!("to_regprocedure('{schema}.{NEWEST_FUNCTION}') IS NOT NULL")
     }
 
-    /// Like [`is_current_sql`](Self::is_current_sql), but instead of being false, the condition
-    /// fails with [`SCHEMA_OUTDATED`](super::SCHEMA_OUTDATED), as `ln` does for 0.
-    pub(crate) fn require_current_sql(&self) -> String {
-        format!("ln(({})::int::float8) = 0", self.is_current_sql())
+    /// Returns an SQL condition that raises [`SCHEMA_OUTDATED`](super::SCHEMA_OUTDATED) on an older
+    /// schema. Plain SQL has no RAISE, so it evaluates `ln(0)`.
+    pub(crate) fn require_supported_sql(&self) -> String {
+        format!("ln(({})::int::float8) = 0", self.is_supported_sql())
     }
 }
 

@@ -166,12 +166,12 @@ async fn roll_back(connection: &mut PgConnection) {
     let _ = execute(connection, "ROLLBACK").await;
 }
 
-/// Like [`Schema::is_current_sql`], but the condition raises Postgres's own error if there is no
+/// Like [`Schema::is_supported_sql`], but the condition raises Postgres's own error if there is no
 /// inbox table, so that a misspelt schema name is not mistaken for an old schema.
-pub(crate) fn exists_and_is_current_sql(schema: &Schema) -> String {
+pub(crate) fn exists_and_is_supported_sql(schema: &Schema) -> String {
     let inbox = schema.table("inbox");
-    let is_current = schema.is_current_sql();
-    format!("'{inbox}'::regclass IS NOT NULL AND {is_current}")
+    let is_supported = schema.is_supported_sql();
+    format!("'{inbox}'::regclass IS NOT NULL AND {is_supported}")
 }
 
 /// Returns an SQL expression for the advisory lock key of a schema and a purpose. The schema name

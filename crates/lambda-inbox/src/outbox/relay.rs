@@ -187,8 +187,8 @@ async fn send_in_order(
 /// The error that is returned if the relay cannot read the outbox or record its results.
 #[derive(thiserror::Error)]
 #[error(
-    "the outbox cannot be used; if its table is missing or the role lacks privileges on it, run \
-     the migrate function"
+    "the outbox cannot be used; if its table or functions are missing or outdated, or the role \
+     lacks privileges on them, run the migrate function"
 )]
 pub struct RelayError(#[from] sqlx::Error);
 

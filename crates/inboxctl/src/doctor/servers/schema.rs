@@ -6,7 +6,7 @@ use lambda_inbox_store::{LATEST_VERSION, SCHEMA_VERSION_MIN};
 
 const MIGRATE_COMMAND: &str = "inboxctl migrate   # with DATABASE_URL of the tables' owner, or with --function of the migrate function";
 
-/// Returns whether this release can use the tables. It is assumed to if the role cannot read their
+/// Returns whether this release can use the tables. Returns true if the role cannot read their
 /// version.
 pub(super) fn is_supported(database: &DatabaseFacts) -> bool {
     let version = database.schema_version;
