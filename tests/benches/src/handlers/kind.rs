@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// What Rust's default settings amount to. The floor needs to know.
-pub(super) const DEFAULTS: Handler = Handler::FlushEach(2);
+pub(super) const DEFAULTS: Handler = Handler::FlushEach(1);
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {

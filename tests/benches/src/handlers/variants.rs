@@ -20,8 +20,8 @@ pub(crate) const VARIANTS: &[Variant] = &[
     fresh("limit_1", LimitOfOne, 10),
     fresh("floor_1", Floor(PerMessage(1)), 10),
     usual("per_message_k1", Ours(PerMessage(1)), 10),
-    fresh("floor_1_flush_each", Floor(FlushEach(1)), 10),
-    usual("per_message_k1_flush_each", Ours(FlushEach(1)), 10),
+    fresh("floor_k2_flush_each", Floor(FlushEach(2)), 10),
+    usual("per_message_k2_flush_each", Ours(FlushEach(2)), 10),
     fresh("floor_k4", Floor(PerMessage(4)), 10),
     fresh("per_message_k4", Ours(PerMessage(4)), 10),
     fresh("floor_k10", Floor(PerMessage(10)), 10),
@@ -71,7 +71,6 @@ pub(crate) const VARIANTS: &[Variant] = &[
     fresh("baseline_single", Loop, 1),
     fresh("floor_default_single", Floor(DEFAULTS), 1),
     usual("rust_single", Defaults, 1),
-    fresh("floor_single", Floor(FlushEach(1)), 1),
     fresh("node_postgres_single", node(ByHand), 1),
     usual("node_single", node(CreateInbox(1)), 1),
     fresh("psycopg_single", python(ByHand), 1),
@@ -142,7 +141,7 @@ impl Variant {
     /// The name of the variant that does the same work at the least cost, on as many connections.
     pub(super) fn limit(&self) -> Option<&'static str> {
         match (self.kind, self.batch) {
-            (Ours(PerMessage(1) | FlushEach(1)) | Floor(PerMessage(1)), _) => Some("limit_1"),
+            (Defaults | Ours(PerMessage(1)) | Floor(PerMessage(1)), _) => Some("limit_1"),
             (Ours(Bulk | Statement) | Floor(Bulk), 1_000) => Some("limit_1000"),
             _ => None,
         }
