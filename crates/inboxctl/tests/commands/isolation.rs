@@ -23,25 +23,12 @@ fn findings(world: &World, role: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_stricter_default_is_a_note_that_names_the_option() {
+async fn a_strict_default_is_not_a_finding() {
     let mut world = World::migrated().await;
     let role = world.database.create_role(&[(SETTING, "SERIALIZABLE")]);
     let role = role.await.unwrap();
-    for (database_level, role, expected) in [
-        ("read committed", "nobody", None),
-        ("read committed", role.get_username(), Some("Serializable")),
-        ("repeatable read", "nobody", Some("RepeatableRead")),
-    ] {
-        set_database_level(&mut world, database_level).await;
-        let findings = findings(&world, role);
-        assert_eq!(findings.len(), expected.iter().len(), "{findings:?}");
-        for (finding, variant) in findings.iter().zip(expected) {
-            assert_eq!(finding["code"], "isolation-default-stricter");
-            let option = format!(".isolation_level(IsolationLevel::{variant})");
-            assert!(finding["fix"].to_string().contains(&option), "{finding}");
-        }
-    }
-    world.run(&["doctor"]).good();
+    set_database_level(&mut world, "repeatable read").await;
+    assert!(findings(&world, role.get_username()).is_empty());
 }
 
 #[tokio::test]
@@ -63,8 +50,7 @@ async fn a_role_that_is_weaker_than_its_database_is_a_warning_until_its_fix_has_
 
         world.sql(finding["fix"].as_str().unwrap()).await;
         let remaining = findings(&world, role);
-        assert_eq!(remaining.len(), 1, "{remaining:?}");
-        assert_eq!(remaining[0]["severity"], "note");
+        assert!(remaining.is_empty(), "{remaining:?}");
     }
 }
 
@@ -77,7 +63,7 @@ async fn a_weaker_role_is_found_by_its_privilege_to_insert_keys() {
     set_database_level(&mut world, "serializable").await;
     let revoke = format!("REVOKE ALL ON lambda_inbox.inbox FROM \"{role}\"");
     world.sql(&revoke).await;
-    assert_eq!(findings(&world, "nobody")[0]["severity"], "note");
+    assert!(findings(&world, "nobody").is_empty());
 
     let grant = format!("GRANT INSERT ON lambda_inbox.inbox TO \"{role}\"");
     world.sql(&grant).await;
@@ -89,7 +75,7 @@ async fn a_weaker_role_is_found_by_its_privilege_to_insert_keys() {
 
     // A role's settings only apply when it logs in.
     world.sql(&format!("ALTER ROLE \"{role}\" NOLOGIN")).await;
-    assert_eq!(findings(&world, "nobody")[0]["severity"], "note");
+    assert!(findings(&world, "nobody").is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
