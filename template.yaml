@@ -517,6 +517,8 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          # Prunes every consumer in InboxSchema. If another deployment uses that schema too, list this stack's consumers instead.
+          LAMBDA_INBOX_PRUNE_CONSUMERS: "*"
           # KeyRetentionDays, unless SourceQueue ends with an option such as ",keys=100d". The prune adds a grace period of 12 hours.
           LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=${KeyRetentionDays}d"]]]]
           # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,

@@ -83,7 +83,8 @@ def deploy(name: str, binary: str, database: str, fifo: bool, batch: int):
     # Tables first: the mapping would deliver at once.
     function(f"{name}-migrate", "lambda-inbox-migrate", database)
     invoke(f"{name}-migrate")
-    function(f"{name}-prune", "lambda-inbox-prune", database, LAMBDA_INBOX_QUEUES=queue_arn, LAMBDA_INBOX_RETENTION="28d")
+    pruning = {"LAMBDA_INBOX_PRUNE_CONSUMERS": "*", "LAMBDA_INBOX_QUEUES": queue_arn, "LAMBDA_INBOX_RETENTION": "28d"}
+    function(f"{name}-prune", "lambda-inbox-prune", database, **pruning)
     function(name, binary, database)
     lambdas.create_event_source_mapping(
         FunctionName=name,

@@ -40,7 +40,10 @@ impl Poller {
         let broker = Broker::start(source).unwrap();
         let bank = Bank::open().await;
         // One record after the other, so that one has committed when the next is held.
-        let mut function = bank.local("payments").env("LAMBDA_INBOX_CONNECTIONS", "1");
+        let mut function = bank
+            .local("payments")
+            .env("LAMBDA_INBOX_CONNECTIONS", "1")
+            .env("LAMBDA_INBOX_OVERTAKE", "on");
         for (name, value) in variables {
             function = function.env(name, value);
         }

@@ -54,8 +54,6 @@ class Case(unittest.TestCase):
         self.assert_books_once(project, source_arn)
         self.assert_prunes(project, prune_function)
         self.assert_an_unsent_message_is_noticed(project, prune_function)
-        variables = aws("lambda").get_function_configuration(FunctionName=consumer_of(source_arn))["Environment"]["Variables"]
-        self.assertEqual(variables.get("LAMBDA_INBOX_OVERTAKE"), None if ":sqs:" in source_arn else "off")
         if project.language == "typescript" and ":sqs:" in source_arn:
             self.assert_an_error_names_its_line(project, consumer_of(source_arn))
 

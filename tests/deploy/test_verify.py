@@ -300,10 +300,11 @@ class Verify(unittest.TestCase):
 
     def test_a_short_prune_of_all_consumers_is_reported_unless_the_consumer_has_its_own_prune(self):
         self.deploy("rust")
-        self.function(f"{self.name}-short", "prune", {"LAMBDA_INBOX_RETENTION": "1d"})
+        all_consumers = {"LAMBDA_INBOX_PRUNE_CONSUMERS": "*"}
+        self.function(f"{self.name}-short", "prune", all_consumers | {"LAMBDA_INBOX_RETENTION": "1d"})
         self.verify(0, "--prune", self.prune_of("payments"))
         self.assert_is("passed", "retention")
-        self.verify(0, "--prune", self.function(f"{self.name}-all", "prune", {"LAMBDA_INBOX_RETENTION": "28d"}))
+        self.verify(0, "--prune", self.function(f"{self.name}-all", "prune", all_consumers | {"LAMBDA_INBOX_RETENTION": "28d"}))
         self.assert_is("not_checked", "retention", saying=f"if {self.name}-short prunes")
 
     def test_a_second_prune_that_is_only_too_short_for_a_redrive_is_reported(self):

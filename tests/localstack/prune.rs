@@ -27,6 +27,7 @@ async fn bank_with_an_old_key(emulator: &Emulator, queue: &Queue, days: i32) -> 
 fn prune(emulator: &Emulator, bank: &Bank, queue: &Queue) -> FunctionBuilder {
     Function::builder(emulator, "lambda-inbox-prune")
         .env("DATABASE_URL", bank.database.url())
+        .env("LAMBDA_INBOX_PRUNE_CONSUMERS", "*")
         .env("LAMBDA_INBOX_QUEUES", queue.arn())
 }
 

@@ -46,6 +46,7 @@ async fn a_schedule_fires_the_prune() {
     .await
     .unwrap();
     let prune = Function::builder(&emulator, "lambda-inbox-prune")
+        .env("LAMBDA_INBOX_PRUNE_CONSUMERS", "payments")
         .env("DATABASE_URL", bank.database.url())
         .deploy()
         .await;

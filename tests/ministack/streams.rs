@@ -83,7 +83,7 @@ fn records() -> Vec<(String, String)> {
 async fn consume_twice(emulator: &Emulator, arn: &str) -> Vec<String> {
     let mut bank = Bank::open().await;
     let function = bank.function(emulator).timeout(Duration::from_secs(60));
-    let function = function.deploy().await;
+    let function = function.env("LAMBDA_INBOX_OVERTAKE", "on").deploy().await;
     function.map_stream(arn, 10).await;
 
     // The batch comes again, and only the first of the late payments runs: the second waits behind it.

@@ -138,7 +138,8 @@ class TwoProviders(Functions):
         self.assertEqual([response["Status"] for response in self.aws.received], ["SUCCESS"], log)
 
     def test_prune_asks_kinesis_for_the_retention(self):
-        response, log = self.invoke("prune", {}, LAMBDA_INBOX_STREAMS="arn:aws:kinesis:us-east-2:123456789012:stream/clicks")
+        stream = "arn:aws:kinesis:us-east-2:123456789012:stream/clicks"
+        response, log = self.invoke("prune", {}, LAMBDA_INBOX_PRUNE_CONSUMERS="*", LAMBDA_INBOX_STREAMS=stream)
         self.assertEqual([request["StreamName"] for request in self.aws.received], ["clicks"], log)
         self.assertIn('"finished": true', json.dumps(response), log)
 

@@ -95,10 +95,6 @@ class Init(unittest.TestCase):
         alarm = deployed(self.projects["sqs"])["OutboxAlarm"]["Properties"]
         self.assertEqual((alarm["Dimensions"][0]["Value"], alarm["EvaluationPeriods"], alarm["TreatMissingData"]), ("Prune", 1, "ignore"))
 
-    def test_a_group_of_a_stream_is_never_overtaken(self):
-        found = {source: variables(deployed(folder), "Consumer").get("LAMBDA_INBOX_OVERTAKE") for source, folder in self.projects.items()}
-        self.assertEqual([source for source, it in found.items() if it == "off"], ["kinesis", "dynamodb", "kafka"])
-
     def test_the_last_receive_is_even(self):
         self.assertEqual(deployed(self.projects["sqs"])["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] % 2, 0)
 

@@ -91,6 +91,7 @@ class EveryStack(unittest.TestCase):
         kept = [queue["MessageRetentionPeriod"] for queue in queues.values()]
         comes_back = sum(kept) if "FifoQueue" in queues else max(kept, default=14 * DAY)
         variables = found["PruneFunction"]["Properties"]["Environment"]["Variables"]
+        self.assertEqual(variables["LAMBDA_INBOX_PRUNE_CONSUMERS"], "*")
         days = {name: int(variables[name].removesuffix("d")) * DAY for name in (
             "LAMBDA_INBOX_RETENTION", "LAMBDA_INBOX_QUEUE_RETENTION")}
         self.assertGreaterEqual(days["LAMBDA_INBOX_QUEUE_RETENTION"], comes_back)

@@ -129,13 +129,16 @@ table! {
         PARK_AFTER_S = "LAMBDA_INBOX_PARK_AFTER_S", NUMBER, default: "300";
         /// Whether later records in a group may overtake a record that keeps failing. See
         /// [Preserving order](../guide/parking.md#preserving-order).
-        OVERTAKE = "LAMBDA_INBOX_OVERTAKE", SWITCH, default: "on";
+        OVERTAKE = "LAMBDA_INBOX_OVERTAKE", SWITCH, default: "off";
     }
     "DynamoDB and Redis" {
         /// The [DynamoDB table](../guide/dynamodb.md#the-table) that stores the keys.
         DYNAMODB_TABLE = "LAMBDA_INBOX_DYNAMODB_TABLE", Text("a table's name"), feature: "dynamodb";
         /// The URL of the Redis server or cluster.
         REDIS_URL = "LAMBDA_INBOX_REDIS_URL", Text("a URL"), feature: "redis";
+        /// Accepts a Redis server that [can evict keys](../guide/redis.md#server-settings). A
+        /// message whose key was evicted runs again if it is redelivered.
+        REDIS_ALLOW_EVICTION = "LAMBDA_INBOX_REDIS_ALLOW_EVICTION", SWITCH, default: "off", feature: "redis";
         /// How many messages run at once. On DynamoDB the default is 1.
         CONCURRENCY = "LAMBDA_INBOX_CONCURRENCY", NUMBER, default: "100", when: "on Redis";
     }
@@ -147,9 +150,8 @@ table! {
         /// `edi=35d,payments=20d`.
         RETENTION_PER_CONSUMER = "LAMBDA_INBOX_RETENTION_PER_CONSUMER",
             Text("consumers with durations, such as edi-invoic=35d,payments=14d");
-        /// Limits pruning to the keys and failures of
-        /// [these consumers](../guide/pruning.md#pruning-specific-consumers). If it is unset, the
-        /// Rust prune function prunes all consumers.
+        /// The [consumers](../guide/pruning.md#pruning-specific-consumers) whose keys and failures
+        /// are pruned. The prune requires this list. In Rust, `*` means all consumers.
         PRUNE_CONSUMERS = "LAMBDA_INBOX_PRUNE_CONSUMERS", Text("names of consumers, such as payments,edi-invoic");
         /// The prune function
         /// [sends pending outbox messages](../guide/pruning.md#the-prune-function) to these queues

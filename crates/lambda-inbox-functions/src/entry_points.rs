@@ -50,7 +50,9 @@ pub async fn run_migrate(sql: &'static str) -> Result<(), Error> {
 /// Runs a Lambda function that calls [`prune`] and writes its metrics. This is the `main` function
 /// of `lambda-inbox-prune`.
 ///
-/// If `LAMBDA_INBOX_PRUNE_CONSUMERS` or `LAMBDA_INBOX_PUBLISH_TO` is set, the function also sends
+/// `LAMBDA_INBOX_PRUNE_CONSUMERS` must list the consumers to prune, or be `*` for all of them.
+///
+/// If that variable names consumers, or `LAMBDA_INBOX_PUBLISH_TO` is set, the function also sends
 /// the outbox messages for the destinations in `LAMBDA_INBOX_PUBLISH_TO`, and writes the outbox's
 /// metrics. The event `{"relay": {}}` sends without pruning. Sending requires the `sqs` feature.
 ///

@@ -39,6 +39,13 @@ pub enum FunctionError {
     /// A consumer's name in the input is invalid.
     #[error("the input has an invalid consumer name")]
     Consumer(#[source] KeyError),
+    /// Neither the environment nor the input says which consumers to prune.
+    #[error(
+        "nothing was pruned, because no consumers are listed; set LAMBDA_INBOX_PRUNE_CONSUMERS to \
+         their names, or to * if the retention is long enough for every consumer in this schema \
+         (`inboxctl prune` also accepts --consumer)"
+    )]
+    NoConsumerList,
     /// The input names a consumer that this prune function is not configured for.
     #[error(
         "nothing was pruned, because {0} is not in LAMBDA_INBOX_PRUNE_CONSUMERS; use the prune \
@@ -193,7 +200,7 @@ impl From<RetentionTooShort> for FunctionError {
 impl From<FunctionError> for Diagnostic {
     fn from(error: FunctionError) -> Self {
         let error_type = match &error {
-            FunctionError::Settings(_) => "LambdaInbox.Settings",
+            FunctionError::Settings(_) | FunctionError::NoConsumerList => "LambdaInbox.Settings",
             FunctionError::Input(_)
             | FunctionError::Duration { .. }
             | FunctionError::Consumer(_)

@@ -11,7 +11,7 @@ use crate::streams::RecordsOutliveKeys;
 use crate::time_left::work_deadline;
 use lambda_inbox_connect::chain;
 use lambda_inbox_connect::table::PRUNE_CONSUMERS;
-use lambda_inbox_store::{PruneReport, Pruner};
+use lambda_inbox_store::{PruneError, PruneReport, Pruner};
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -41,6 +41,9 @@ pub struct PruneAnswer {
 /// - `consumers` (`["payments"]`) limits the prune to some of the consumers that the environment
 ///   allows.
 ///
+/// `LAMBDA_INBOX_PRUNE_CONSUMERS` or the event must list the consumers, or `*` for all of them.
+/// Without a list, the function creates the time-ordered table's partitions, and then fails.
+///
 /// # Errors
 /// Returns a [`FunctionError`] if the settings or the input are invalid, the retention check fails,
 /// or the database cannot be used. Running out of time while deleting keys is not an error. The
@@ -53,6 +56,13 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
         .batch_rows(settings.batch_rows)
         .dry_run(overrides.dry_run)
         .build()?;
+    if !settings.has_consumer_list {
+        // Consumers on the time-ordered table would fail once its partitions ran out.
+        let mut connection = connect_with_retries(until).await?;
+        let created = timeout_at(until, pruner.create_partitions(&mut connection)).await;
+        created.unwrap_or(Err(PruneError::NoAnswer))?;
+        return Err(FunctionError::NoConsumerList);
+    }
     let mut warnings = Vec::new();
     // Boxed, because the SDK's futures are nested too deeply for the compiler.
     let checked = timeout_at(until, Box::pin(check_sources(&settings))).await;

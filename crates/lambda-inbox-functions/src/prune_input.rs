@@ -1,7 +1,7 @@
 //! Parses the prune function's input, which overrides the settings from the environment.
 
 use crate::error::{FunctionError, parse_duration_field};
-use crate::settings::FunctionSettings;
+use crate::settings::{ALL_CONSUMERS, FunctionSettings};
 use lambda_inbox_store::{Consumer, Retention};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,7 +15,7 @@ pub struct Overrides {
     /// How long keys are kept, such as 28d. With --function, the default is that function's setting.
     #[cfg_attr(feature = "clap", arg(long, value_name = "TIME"))]
     pub retention: Option<String>,
-    /// Delete only this consumer's keys and failures; can be repeated.
+    /// The consumer to prune, or '*' for all; can be repeated. The default is LAMBDA_INBOX_PRUNE_CONSUMERS.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "clap",
@@ -88,6 +88,7 @@ impl Overrides {
             retention = retention.only(consumers);
         }
         settings.retention = retention;
+        settings.has_consumer_list |= !self.consumers.is_empty();
         settings.add_sources(&self.streams, self.source_retention.as_slice())?;
         settings.batch_rows = self.batch_rows.unwrap_or(settings.batch_rows);
         settings.force = self.force.unwrap_or(settings.force);
@@ -101,7 +102,7 @@ impl Overrides {
         &self,
         allowed: Option<&[Consumer]>,
     ) -> Result<Option<Vec<Consumer>>, FunctionError> {
-        if self.consumers.is_empty() {
+        if self.consumers.is_empty() || self.consumers == [ALL_CONSUMERS] {
             return Ok(allowed.map(<[Consumer]>::to_vec));
         }
         let requested = self.consumers.iter().map(|name| {

@@ -18,7 +18,8 @@ use tokio::time::Instant;
 /// neither job can starve the other. The prune runs even if sending has failed.
 ///
 /// The event `{"relay": {}}` sends without pruning. For any other event, messages are sent only if
-/// `LAMBDA_INBOX_PRUNE_CONSUMERS` or `LAMBDA_INBOX_PUBLISH_TO` is set, and never in a dry run.
+/// `LAMBDA_INBOX_PUBLISH_TO` is set or `LAMBDA_INBOX_PRUNE_CONSUMERS` names consumers, and never in
+/// a dry run. A deployment that prunes `*` leaves the outbox to its operate function.
 pub(crate) async fn send_and_prune<F: Future<Output = Result<Value, FunctionError>>>(
     event: LambdaEvent<Value>,
     prune: impl FnOnce(LambdaEvent<Value>) -> F,

@@ -13,12 +13,18 @@ use std::time::Duration;
 
 type Variables<'a> = setting::Variables<'a, FunctionSettingsError>;
 
+/// The list of consumers that means all of them.
+pub(crate) const ALL_CONSUMERS: &str = "*";
+
 /// The settings that this crate's functions read from the environment. "Configuration" in the guide
 /// lists them.
 #[derive(Clone, Debug)]
 pub struct FunctionSettings {
     pub(crate) schema: Schema,
     pub(crate) retention: Retention,
+    /// Whether the consumers to prune were given, by name or as `*`. The prune requires that,
+    /// because its retention may be too short for the consumers of another deployment.
+    pub(crate) has_consumer_list: bool,
     pub(crate) batch_rows: u32,
     pub(crate) force: bool,
     /// The ARNs of the queues and topics that the prune function sends outbox messages to.
@@ -83,6 +89,7 @@ impl FunctionSettings {
         Ok(Self {
             schema: Schema::new(env.or_default(SCHEMA)).map_err(FunctionSettingsError::Schema)?,
             retention: read_retention(&env)?,
+            has_consumer_list: env.text(PRUNE_CONSUMERS).is_some(),
             batch_rows: env.get(PRUNE_BATCH_ROWS, parse_batch_rows)?,
             force: env.get(PRUNE_FORCE, switch)?,
             publish_to: env.get(PUBLISH_TO, parse_arns)?,
@@ -187,7 +194,8 @@ fn read_retention(env: &Variables) -> Result<Retention, FunctionSettingsError> {
         let consumer = consumer.ok_or_else(|| invalid(setting, env.or_default(setting)))?;
         retention = retention.consumer(consumer, key_retention);
     }
-    let Some(names) = env.text(PRUNE_CONSUMERS) else {
+    let names = env.text(PRUNE_CONSUMERS);
+    let Some(names) = names.filter(|names| names.trim() != ALL_CONSUMERS) else {
         return Ok(retention);
     };
     // Reject empty names, so that a list such as "," can never be mistaken for "all consumers".
@@ -363,6 +371,7 @@ mod tests {
             (RETENTION_PER_CONSUMER, "e d i=35d", "invalid consumer name"),
             (PRUNE_CONSUMERS, ",", "invalid consumer name"),
             (PRUNE_CONSUMERS, "payments edi", "invalid consumer name"),
+            (PRUNE_CONSUMERS, "payments,*", "invalid consumer name"),
             (PUBLISH_TO, "receipts", "ARNs of queues or topics"),
             (FAILURE_RETENTION, "x", "14d or 36h"),
             (PRUNE_BATCH_ROWS, "0", "1 to 100000"),

@@ -84,10 +84,7 @@ async fn main() -> Result<(), BoxError> {
     let inbox = || Inbox::builder("payments", options.clone());
     // If an event file is passed as an argument, only deliver that event.
     if let Some(file) = std::env::args().nth(1) {
-        let inbox = inbox()
-            .overtake(false)
-            .outbox_ids(OutboxIds::Lasting)
-            .build()?;
+        let inbox = inbox().outbox_ids(OutboxIds::Lasting).build()?;
         assert!(
             deliver(
                 inbox.text_handler(check_and_publish),
@@ -112,7 +109,8 @@ async fn main() -> Result<(), BoxError> {
         serde_json::from_str(include_str!("../tests/formats/sources.json"))?;
     // The remaining events are for the Node and Python packages.
     for event in &events[..5] {
-        let service = inbox().one_flush(true).build()?.text_handler(check_body);
+        let parking = inbox().one_flush(true).overtake(true).build()?;
+        let service = parking.text_handler(check_body);
         // Retry a failed batch, as Lambda would, because the first delivery may not have attempted
         // every record.
         let succeeded =

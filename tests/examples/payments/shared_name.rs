@@ -164,7 +164,8 @@ async fn two_functions_on_one_stream_warn_but_not_a_replacement_and_each_stands_
             vec![item(3)],
         ];
         for name in ["billing", "shipping"] {
-            let (log, function) = logged(bank.local("payments").function_name(name));
+            let function = bank.local("payments").env("LAMBDA_INBOX_OVERTAKE", "on");
+            let (log, function) = logged(function.function_name(name));
             functions.push((log, function.start().await.unwrap(), batches.iter()));
         }
         for turn in turns {

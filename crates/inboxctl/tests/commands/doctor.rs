@@ -226,7 +226,7 @@ async fn a_prune_that_cannot_keep_partitions_is_found_with_the_statements_to_pas
     // Each can drop the partition that the other has made.
     let drop = "DO $$ BEGIN EXECUTE 'DROP TABLE lambda_inbox.inbox_by_time_' || to_char(now(), 'YYYYMMDD'); END $$";
     sql(&prune, drop).await;
-    run(&prune, &["prune", "--yes"]).good();
+    run(&prune, &["prune", "--yes", "--consumer", "*"]).good();
     sql(&owner, drop).await;
     run(&owner, &migrate).good();
     sql(&prune, drop).await;

@@ -145,7 +145,7 @@ async fn nothing_is_changed_unless_somebody_says_yes() {
     world.key("payments", "order", "order-7").await;
     for arguments in [
         &["forget", "order-7", "--consumer", "payments"][..],
-        &["prune", "--retention", "28d"],
+        &["prune", "--retention", "28d", "--consumer", "*"],
         &["migrate"],
         &["outbox", "--skip", "0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e"],
         &[
@@ -194,15 +194,22 @@ async fn prune_deletes_old_keys_and_its_dry_run_only_counts() {
         unknown.contains("--function") && unknown.contains("--retention"),
         "{unknown}"
     );
-    let configured = [("LAMBDA_INBOX_RETENTION", "28d")];
+    let unlisted = world.line("prune --yes --retention 28d").failed(3);
+    assert!(unlisted.contains("--consumer"), "{unlisted}");
+    let configured = [
+        ("LAMBDA_INBOX_RETENTION", "28d"),
+        ("LAMBDA_INBOX_PRUNE_CONSUMERS", "*"),
+    ];
     let counted = world.run_with(&["prune", "--dry-run"], &configured).good();
     assert!(counted.contains("1 row can be deleted"), "{counted}");
     assert_eq!(world.keys().await, 2);
-    let deleted = world.run(&["prune", "--yes", "--retention", "28d"]).good();
+    let deleted = world
+        .line("prune --yes --retention 28d --consumer *")
+        .good();
     assert!(deleted.contains("1 row deleted"), "{deleted}");
     assert_eq!(world.keys().await, 1);
     let refused = world
-        .run(&["prune", "--yes", "--retention", "1d"])
+        .line("prune --yes --retention 1d --consumer payments")
         .failed(3);
     assert!(refused.contains("14d"), "{refused}");
     assert_eq!(world.keys().await, 1);

@@ -29,7 +29,7 @@ async fn the_prune_and_the_commands_change_nothing_until_the_tables_are_migrated
     let keys = "INSERT INTO lambda_inbox.inbox (consumer, source, message_id, processed_at, fingerprint) \
                 VALUES ('shop', 'sqs', 'new', now(), ''), ('shop', 'sqs', 'old', now() - interval '99 days', '')";
     world.sql(keys).await;
-    let prune = "prune --retention 28d --yes --json";
+    let prune = "prune --consumer * --retention 28d --yes --json";
     let forget = "forget new --consumer shop --yes --json";
     for line in [
         prune,
@@ -61,7 +61,9 @@ async fn the_prune_and_the_commands_accept_newer_tables() {
     let newer = "UPDATE lambda_inbox.migration SET version = 9999 \
                  WHERE version = (SELECT max(version) FROM lambda_inbox.migration)";
     world.sql(newer).await;
-    world.line("prune --retention 28d --yes").good();
+    world
+        .line("prune --consumer * --retention 28d --yes")
+        .good();
     assert_eq!(world.line("status --json").json()["schema_version"], 9999);
 }
 

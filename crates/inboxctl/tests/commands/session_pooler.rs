@@ -51,7 +51,7 @@ async fn the_commands_work_once_the_mode_is_declared() {
         "relay",
         "reopen 2021-05-04 --yes",
         "forget mistaken --consumer invoices --yes",
-        "prune --retention 30d --yes",
+        "prune --consumer * --retention 30d --yes",
         "doctor",
     ] {
         run("session", line).good();

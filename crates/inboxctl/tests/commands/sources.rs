@@ -37,7 +37,9 @@ async fn with_an_old_key() -> World {
 async fn the_prune_asks_kinesis_and_refuses_a_retention_that_is_shorter() {
     let (mut world, aws) = (with_an_old_key().await, keeping_for_a_year().await);
     let prune = |days| {
-        format!("prune --yes --retention {days}d --stream {CLICKS}/consumer/fast:1766570400")
+        format!(
+            "prune --consumer * --yes --retention {days}d --stream {CLICKS}/consumer/fast:1766570400"
+        )
     };
     let said = with_aws(&aws, Some(&world), &prune(364)).failed(3);
     assert!(
@@ -64,7 +66,7 @@ async fn nothing_is_pruned_if_kinesis_does_not_tell() {
         (200, json!({})),
     ] {
         let aws = kinesis(status, answer).await;
-        let prune = format!("prune --yes --retention 30d --stream {CLICKS}");
+        let prune = format!("prune --consumer * --yes --retention 30d --stream {CLICKS}");
         let said = with_aws(&aws, Some(&world), &prune).failed(3);
         assert!(said.contains("kinesis:DescribeStreamSummary"), "{said}");
     }
@@ -105,7 +107,7 @@ async fn dynamodb_and_a_declared_retention_need_no_call() {
             Some("ARNs of Kinesis or DynamoDB"),
         ),
     ] {
-        let line = format!("prune --dry-run --retention {line}");
+        let line = format!("prune --consumer * --dry-run --retention {line}");
         let ended = world.run_with(&Vec::from_iter(line.split(' ')), &[variable]);
         match refusal {
             None => drop(ended.good()),

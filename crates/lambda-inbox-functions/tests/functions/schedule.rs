@@ -103,3 +103,53 @@ async fn it_prunes_though_the_outbox_cannot_be_sent_and_then_fails() {
     assert!(failure.contains("the outbox cannot be used"), "{failure}");
     assert_eq!(world.count("lambda_inbox.inbox").await, 0);
 }
+
+#[tokio::test]
+async fn without_a_list_of_consumers_it_creates_partitions_and_sends_but_deletes_nothing() {
+    let mut world = World::with_partitions().await;
+    world.keys("shipping", 4, 400.0).await;
+    let prepare = "DO $$ BEGIN EXECUTE 'DROP TABLE lambda_inbox.inbox_by_time_' || \
+           to_char((now() AT TIME ZONE 'UTC') + interval '24 hours', 'YYYYMMDD'); END $$; \
+         INSERT INTO lambda_inbox.outbox (id, destination, group_id, body, attributes, delay_seconds) \
+         VALUES (gen_random_uuid(), 'arn:aws:sqs:eu-central-1:111122223333:receipts.fifo', 'g', 'tea', '{}', 0)";
+    let partitions = world.count("pg_inherits").await;
+    world.run(prepare).await;
+    let server = Server::start(sqs).await;
+    let mut function = world
+        .prune_function_without_consumers()
+        .env("LAMBDA_INBOX_PUBLISH_TO", QUEUE)
+        .env("AWS_ACCESS_KEY_ID", "test")
+        .env("AWS_SECRET_ACCESS_KEY", "test")
+        .env("AWS_ENDPOINT_URL", format!("http://{}", server.address))
+        .start()
+        .await
+        .unwrap();
+
+    error(function.invoke(&json!({"dry_run": true})).await);
+    assert!(world.count("pg_inherits").await < partitions);
+    for event in [json!({}), json!({"force": true})] {
+        let refusal = error(function.invoke(&event).await);
+        assert!(
+            refusal.contains("set LAMBDA_INBOX_PRUNE_CONSUMERS"),
+            "{refusal}"
+        );
+    }
+    assert_eq!(world.count("lambda_inbox.inbox").await, 4);
+    assert!(world.count("pg_inherits").await >= partitions);
+    assert_eq!(
+        world
+            .count("lambda_inbox.outbox WHERE done_at IS NULL")
+            .await,
+        0
+    );
+}
+
+#[tokio::test]
+async fn an_event_cannot_extend_the_list_of_consumers_with_a_star() {
+    let mut world = World::migrated().await;
+    world.keys("payments", 1, 60.0).await;
+    world.keys("shipping", 2, 60.0).await;
+    let mut function = for_payments(&world).start().await.unwrap();
+    answer(function.invoke(&json!({"consumers": ["*"]})).await);
+    assert_eq!(world.count("lambda_inbox.inbox").await, 2);
+}

@@ -44,6 +44,11 @@ impl World {
     }
 
     pub(crate) fn prune_function(&self) -> LocalRuntimeBuilder {
+        self.prune_function_without_consumers()
+            .env("LAMBDA_INBOX_PRUNE_CONSUMERS", "*")
+    }
+
+    pub(crate) fn prune_function_without_consumers(&self) -> LocalRuntimeBuilder {
         function(PRUNE, &self.database.url())
     }
 

@@ -24,7 +24,8 @@ pub use report::{
 pub use retention::{GRACE, Retention};
 
 use crate::schema::{OutdatedSchema, Schema};
-use crate::tables::partitions::PartitionsError;
+use crate::tables::partitions::{PartitionsError, create_missing_partitions};
+use crate::tables::time_ordered;
 use sqlx::PgConnection;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -86,6 +87,19 @@ impl Pruner {
         timeout_at(until + RESPONSE_GRACE_PERIOD, run.run())
             .await
             .map_err(|_| PruneError::NoAnswer)?
+    }
+
+    /// Creates the time-ordered table's upcoming partitions, if that table exists, and deletes
+    /// nothing. A dry run changes nothing. [`Self::run`] includes this step.
+    ///
+    /// # Errors
+    /// [`PruneError`] if a partition cannot be created, or the connection is lost.
+    pub async fn create_partitions(&self, connection: &mut PgConnection) -> Result<(), PruneError> {
+        let exists = time_ordered::exists(connection, &self.schema).await;
+        if exists.map_err(|error| PruneError::new(&self.schema, error))? && !self.dry_run {
+            create_missing_partitions(connection, &self.schema).await?;
+        }
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A [`Mapping`] follows AWS's documentation, but has not been compared with Lambda's own pollers.
-//! If the inbox *parks* a record (sets it aside because it keeps failing), the mapping sees a
+//! If the inbox stores or parks a record because it keeps failing, the mapping sees a
 //! success, so the record appears in the `lambda_inbox.inbox_parked` table rather than in
 //! [`Delivered::given_up`].
 //!

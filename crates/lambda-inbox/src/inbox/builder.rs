@@ -190,9 +190,9 @@ impl InboxBuilder {
         /// are failing, parking stops after five records, and resumes once a record succeeds.
         park_after(park_after: Duration) => park_after;
         /// Sets whether later records in a group may overtake a record that keeps failing. Defaults
-        /// to `true`. With `false`, that record and the rest of its group wait in the parking
-        /// table, and the record is retried until it succeeds or an operator skips it. Other groups
-        /// continue.
+        /// to `false`: that record and the rest of its group wait in the parking table, and the
+        /// record is retried until it succeeds or an operator skips it. Other groups continue. With
+        /// `true`, the record is parked, and its group continues without it.
         overtake(overtake: bool) => overtake;
         /// Sets how the ids of [published](crate::outbox::publish) messages are generated. Defaults
         /// to [`OutboxIds::Dated`], but use [`OutboxIds::Lasting`] for a new consumer. If you

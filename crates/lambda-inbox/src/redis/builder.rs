@@ -7,8 +7,8 @@ use crate::expiring::{common_builder_methods, key_lifetime, read_retention};
 use crate::inbox::{BuildError, EnvError, InboxBuilder, environment};
 use crate::process::connections::register;
 use lambda_inbox_connect::DatabaseEnvError;
-use lambda_inbox_connect::setting::{Variables, number};
-use lambda_inbox_connect::table::{CONCURRENCY, REDIS_URL};
+use lambda_inbox_connect::setting::{Variables, number, switch};
+use lambda_inbox_connect::table::{CONCURRENCY, REDIS_ALLOW_EVICTION, REDIS_URL};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ pub struct RedisInboxBuilder {
     common: InboxBuilder,
     url: String,
     retention: Duration,
+    allow_eviction: bool,
 }
 
 impl RedisInbox {
@@ -72,6 +73,7 @@ fn builder(
     Ok(RedisInboxBuilder {
         common: common.connections(env.get(CONCURRENCY, number)?),
         retention: read_retention(&env)?,
+        allow_eviction: env.get(REDIS_ALLOW_EVICTION, switch)?,
         url,
     })
 }
@@ -92,6 +94,14 @@ impl RedisInboxBuilder {
         self
     }
 
+    /// Sets whether to use a server that can evict keys when its memory is full. A message whose
+    /// key was evicted runs again if it is redelivered. Defaults to `false`: no message starts if
+    /// the server reports a memory limit and a `maxmemory-policy` other than `noeviction`.
+    pub fn allow_eviction(mut self, allow_eviction: bool) -> Self {
+        self.allow_eviction = allow_eviction;
+        self
+    }
+
     common_builder_methods!();
 
     /// Validates the settings and creates the inbox, without connecting.
@@ -99,7 +109,8 @@ impl RedisInboxBuilder {
     /// # Errors
     /// Returns a [`BuildError`] that describes the invalid setting.
     pub fn build(self) -> Result<RedisInbox, BuildError> {
-        let server = Arc::new(Server::new(&self.url).ok_or(BuildError::RedisUrl)?);
+        let server = Server::new(&self.url, self.allow_eviction).ok_or(BuildError::RedisUrl)?;
+        let server = Arc::new(server);
         let settings = self.common.into_non_postgres_settings()?;
         register(&server);
         Ok(RedisInbox {
@@ -115,6 +126,7 @@ impl fmt::Debug for RedisInboxBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RedisInboxBuilder")
             .field("retention", &self.retention)
+            .field("allow_eviction", &self.allow_eviction)
             .finish_non_exhaustive()
     }
 }

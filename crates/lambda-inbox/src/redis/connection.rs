@@ -1,6 +1,7 @@
 //! A connection to a Redis server or cluster. It is multiplexed, so concurrent commands share it
 //! without waiting for each other's replies.
 
+use lambda_inbox_connect::table::REDIS_ALLOW_EVICTION;
 use redis::aio::MultiplexedConnection;
 use redis::cluster::ClusterClient;
 use redis::cluster_async::ClusterConnection;
@@ -9,7 +10,6 @@ use redis::{
     RedisResult,
 };
 use std::io;
-use std::sync::Once;
 use std::time::Duration;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
@@ -43,7 +43,8 @@ impl Connection {
 }
 
 /// Connects to a server, and reconnects with the cluster client if the server is part of a cluster.
-pub(super) async fn connect(server: &ConnectionInfo) -> RedisResult<Connection> {
+/// Also returns the server's `maxmemory-policy`, if the server says that it can evict keys.
+pub(super) async fn connect(server: &ConnectionInfo) -> RedisResult<(Connection, Option<String>)> {
     if matches!(server.addr(), ConnectionAddr::TcpTls { .. }) {
         // The Redis client always uses rustls's default provider.
         lambda_inbox_connect::crypto::install_default();
@@ -59,10 +60,10 @@ pub(super) async fn connect(server: &ConnectionInfo) -> RedisResult<Connection> 
     let info = redis::cmd("INFO").query_async::<String>(&mut single).await;
     let info = info.unwrap_or_default();
     let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-    if field("maxmemory:") != Some("0") {
-        warn_if_eviction_enabled(field("maxmemory_policy:"));
-    }
-    Ok(match field("cluster_enabled:") {
+    // A server without a memory limit never evicts keys.
+    let eviction_policy = field("maxmemory_policy:")
+        .filter(|policy| *policy != "noeviction" && field("maxmemory:") != Some("0"));
+    let connection = match field("cluster_enabled:") {
         Some("1") => {
             let client = ClusterClient::builder([server.clone()])
                 .tcp_settings(server.tcp_settings().clone())
@@ -75,7 +76,18 @@ pub(super) async fn connect(server: &ConnectionInfo) -> RedisResult<Connection> 
             Connection::Cluster(client.build()?.get_async_connection().await?)
         }
         _ => Connection::Single(single),
-    })
+    };
+    Ok((connection, eviction_policy.map(str::to_owned)))
+}
+
+/// Formats the error message for a server that can evict keys.
+pub(super) fn describe_eviction(server: &ConnectionInfo, policy: &str) -> String {
+    format!(
+        "Redis at {} cannot be used: its maxmemory-policy is {policy}, so it evicts keys when its \
+         memory is full, and messages could be processed twice; set maxmemory-policy to \
+         noeviction, or accept that risk with {REDIS_ALLOW_EVICTION}=on or allow_eviction(true)",
+        server.addr()
+    )
 }
 
 /// Formats an error message, with advice on how to fix it if the cause is known.
@@ -118,19 +130,5 @@ pub(super) async fn with_deadline<T>(
         biased;
         output = future => Ok(output),
         () = timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "the server did not answer in time").into()),
-    }
-}
-
-/// Warns, only once, if the server's `maxmemory-policy` lets it evict keys.
-fn warn_if_eviction_enabled(policy: Option<&str>) {
-    static WARNING: Once = Once::new();
-    if let Some(policy) = policy.filter(|policy| *policy != "noeviction") {
-        WARNING.call_once(|| {
-            tracing::warn!(
-                policy,
-                "Redis evicts keys when its memory is full, so messages can be processed twice: \
-                 set maxmemory-policy to noeviction"
-            );
-        });
     }
 }

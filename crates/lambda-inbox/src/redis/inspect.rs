@@ -17,11 +17,12 @@ use tokio::time::Instant;
 /// includes the password.
 #[doc(hidden)]
 pub async fn inspect(url: &str) -> Result<BTreeMap<String, String>, String> {
-    let server = Server::new(url).ok_or_else(|| BuildError::RedisUrl.to_string())?;
+    let server = Server::new(url, true).ok_or_else(|| BuildError::RedisUrl.to_string())?;
     let address = format!("{server:?}");
     let info = redis::cmd("INFO");
     let query = async {
-        match connect(&server.info).await? {
+        let (connection, _) = connect(&server.info).await?;
+        match connection {
             Connection::Single(mut single) => {
                 let text = info.query_async(&mut single).await?;
                 Ok(BTreeMap::from([(address.clone(), text)]))
@@ -44,7 +45,8 @@ impl KeyReader {
     /// Creates a reader without connecting. An invalid URL is reported by
     /// [`is_done`](Self::is_done).
     pub fn new(url: &str) -> Self {
-        Self(Server::new(url))
+        // The keys that are left on a server that evicts are still worth reading.
+        Self(Server::new(url, true))
     }
 
     /// Returns whether the consumer has marked this key as done.

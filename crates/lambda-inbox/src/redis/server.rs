@@ -5,7 +5,9 @@
 //! has returned a reply. This way, one unresponsive cluster node does not make us drop a connection
 //! that still works for the other nodes.
 
-use super::connection::{CONNECT_TIMEOUT, Connection, connect, describe_error, with_deadline};
+use super::connection::{
+    CONNECT_TIMEOUT, Connection, connect, describe_error, describe_eviction, with_deadline,
+};
 use crate::error::Outage;
 use crate::process::connections::Connections;
 use futures_util::FutureExt;
@@ -27,6 +29,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct Server {
     pub(super) info: ConnectionInfo,
+    /// Whether to use the server even if it says that it can evict keys.
+    allow_eviction: bool,
     state: Mutex<State>,
 }
 
@@ -47,7 +51,7 @@ struct SharedConnection {
 
 impl Server {
     /// Parses the URL without connecting. Returns `None` if it is not a valid Redis URL.
-    pub(super) fn new(url: &str) -> Option<Self> {
+    pub(super) fn new(url: &str, allow_eviction: bool) -> Option<Self> {
         // An unescaped `#` in the password would cut the URL short. Part of the password would then
         // be parsed as the host, and appear in error messages.
         let url = Some(url.trim()).filter(|url| !url.contains('#'))?;
@@ -59,6 +63,7 @@ impl Server {
         }
         Some(Self {
             info: info.set_tcp_settings(TcpSettings::default().set_nodelay(true)),
+            allow_eviction,
             state: Mutex::default(),
         })
     }
@@ -142,12 +147,19 @@ impl Server {
 
     fn open(&self) -> SharedConnection {
         let info = self.info.clone();
+        let allow_eviction = self.allow_eviction;
         let opened_at = Instant::now();
         let connection = async move {
             let connection = with_deadline(opened_at + CONNECT_TIMEOUT, connect(&info))
                 .await
                 .flatten();
-            connection.map_err(|error| Outage(describe_error(&info, &error)))
+            match connection {
+                Ok((_, Some(policy))) if !allow_eviction => {
+                    Err(Outage(describe_eviction(&info, &policy)))
+                }
+                Ok((connection, _)) => Ok(connection),
+                Err(error) => Err(Outage(describe_error(&info, &error))),
+            }
         };
         let connection = connection.boxed().shared();
         SharedConnection {

@@ -112,19 +112,44 @@ async fn variables_are_read_and_a_wrong_one_is_named() {
 }
 
 #[tokio::test]
-async fn a_function_warns_of_a_server_that_evicts() {
-    let world = world!("--maxmemory", "100mb");
-    for (policy, warns) in [("noeviction", false), ("volatile-lru", true)] {
+async fn a_server_that_can_evict_keys_is_refused_unless_the_risk_is_accepted() {
+    const ALLOW: &str = "LAMBDA_INBOX_REDIS_ALLOW_EVICTION";
+    let world = world!();
+    let url = world.redis.url();
+    for (limit, policy, allow, is_refused) in [
+        ("64mb", "allkeys-lfu", "", true),
+        ("64mb", "volatile-ttl", "off", true),
+        ("64mb", "volatile-ttl", "on", false),
+        ("64mb", "noeviction", "", false),
+        ("0", "allkeys-lfu", "", false),
+    ] {
+        world.ask(&["FLUSHALL"]).await;
+        world.ask(&["CONFIG", "SET", "maxmemory", limit]).await;
         world
             .ask(&["CONFIG", "SET", "maxmemory-policy", policy])
             .await;
-        let said = example(&[(URL, &world.redis.url())]).await;
-        assert_eq!(
-            said.contains("set maxmemory-policy to noeviction"),
-            warns,
-            "{said}"
-        );
+        let said = example(&[(URL, &url), (ALLOW, allow)]).await;
+        assert_eq!(said.contains("m: processed"), !is_refused, "{said}");
+        for remedy in ["set maxmemory-policy to noeviction", ALLOW] {
+            assert_eq!(said.contains(remedy), is_refused, "{said}");
+        }
     }
+}
+
+#[tokio::test]
+async fn no_handler_runs_on_a_server_that_can_evict_keys_until_the_builder_allows_it() {
+    let world = world!(
+        "--maxmemory",
+        "32mb",
+        "--maxmemory-policy",
+        "volatile-random"
+    );
+    assert!(deliver(&world.function(), one("m", "hello")).await.is_err());
+    assert!(world.runs().is_empty());
+
+    let function = world.serve(world.inbox().allow_eviction(true));
+    deliver(&function, one("m", "hello")).await.unwrap();
+    assert_eq!(world.runs(), ["m"]);
 }
 
 #[tokio::test]

@@ -61,7 +61,10 @@ impl Bank for PostgresBank {
     const LOOKS_PER_PAYMENT: usize = 8;
 
     fn configure(&self, function: LocalRuntimeBuilder) -> LocalRuntimeBuilder {
-        function.env("DATABASE_URL", self.database.url())
+        function
+            .env("DATABASE_URL", self.database.url())
+            // Without this, a poison record would hold up its group until an operator skipped it.
+            .env("LAMBDA_INBOX_OVERTAKE", "on")
     }
 
     async fn ledger(&self) -> Result<Ledger, BankError> {

@@ -51,7 +51,7 @@ pub(crate) async fn prune(world: &World) -> Result<u64> {
     _ = sqlx::raw_sql(AGE).execute(&world.database).await;
     let invocation = start(world, program::PRUNE)
         .await?
-        .invoke(world, &json!({}))
+        .invoke(world, &json!({"consumers": ["*"]}))
         .await;
     Ok(figure(&invocation, "/rows").unwrap_or(0))
 }

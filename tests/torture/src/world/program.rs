@@ -84,6 +84,8 @@ pub(crate) fn without_a_queue(world: &World, service: Service) -> Variables {
         "LAMBDA_INBOX_POISON_RETRY_S",
     ];
     all.retain(|(name, _)| !needs_a_queue.contains(name));
+    // The verdicts expect a record that keeps failing to be parked, and its group to continue.
+    all.push(("LAMBDA_INBOX_OVERTAKE", "on".into()));
     all
 }
 

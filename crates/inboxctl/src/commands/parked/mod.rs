@@ -21,7 +21,8 @@ pub(crate) const HELP: &str = "A Kinesis, DynamoDB, Kafka or Amazon MQ record is
     if it can never succeed. If the consumer is committing nothing, for example after a bad \
     release, at most five records are parked, and then the stream is blocked. A record is stored \
     for automatic retries if its source would soon discard it, or if its stream has been blocked \
-    for too long. With LAMBDA_INBOX_OVERTAKE=off, a record with a group is stored instead of parked.
+    for too long. A record with a group is stored instead of parked, so that its group keeps its \
+    order, unless LAMBDA_INBOX_OVERTAKE is on.
 
 Statuses:
   failing  still being redelivered, or discarded by its source; you can retry or drop it by ID an \

@@ -169,8 +169,11 @@ pub(super) fn check_prunes(
         findings.filter(|(name, _)| name == source).count()
     };
     for (prune, findings) in &findings_by_prune {
-        let prunes_all_consumers =
-            matches!(prune.environment.get(PRUNE_CONSUMERS.name), Setting::Unset);
+        // Without the variable, the list may be in the code, and a Rust prune of 0.1.10 or earlier
+        // prunes all consumers.
+        let consumers = prune.environment.get(PRUNE_CONSUMERS.name);
+        let prunes_all_consumers = consumers == Setting::Unset
+            || consumers.value().is_some_and(|names| names.trim() == "*");
         for (source, finding) in findings {
             if prunes_all_consumers || count_findings_for(source) >= prunes.len() {
                 report.findings.push(finding.clone());

@@ -17,9 +17,9 @@ pub(crate) const EVICTS_CODE: &str = "redis-evicts-keys";
 pub(crate) const POLICY_UNKNOWN_CODE: &str = "redis-policy-not-known";
 
 pub(crate) const WHY_EVICTS: &str = "When the server's memory is full, it evicts keys, including \
-                                     the inbox's, which all have a TTL. A completed message can \
-                                     then be processed again, and two deliveries can run \
-                                     concurrently.";
+                                     the inbox's, so a completed message could be processed again. \
+                                     Consumers refuse such a server, unless \
+                                     LAMBDA_INBOX_REDIS_ALLOW_EVICTION is on.";
 pub(crate) const WHY_UNKNOWN: &str = "By default, most hosted servers evict keys when their memory \
                                       is full. A completed message can then be processed again.";
 

@@ -7,7 +7,8 @@
 //! `docs/guide/parking.md` describes how the decision is made.
 //!
 //! The records of a *group*, such as those with the same partition key, run in order. Later ones
-//! may overtake a parked record, but only after its row is on disk.
+//! may overtake a parked record, but only after its row is on disk. So a record with a group is
+//! parked only if `overtake` is enabled, or if an operator skips it.
 
 mod close;
 pub(super) mod crashes;

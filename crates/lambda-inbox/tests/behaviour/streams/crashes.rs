@@ -84,6 +84,7 @@ async fn run(job: &str) {
     let (url, kind, park_after_s, events): (String, usize, u64, Vec<Value>) =
         serde_json::from_str(job).unwrap();
     let inbox = Inbox::builder("payments", url.parse::<PgConnectOptions>().unwrap());
+    let inbox = inbox.overtake(true);
     let service = BOOKING[kind](inbox.park_after(Duration::from_secs(park_after_s)));
     for event in events {
         invoke(&service, MINUTE, event).await.unwrap();

@@ -268,6 +268,29 @@ async fn a_broker_that_gives_up_soon_takes_no_good_message_along() {
 }
 
 #[tokio::test]
+async fn by_default_a_group_waits_for_its_failing_record_and_other_groups_continue() {
+    let world = world().await;
+    for booking in BOOKING {
+        clear(&world).await;
+        sql(&world, "INSERT INTO broken VALUES ('k-deposit')").await;
+        let inbox = lambda_inbox::Inbox::builder("payments", world.database.options());
+        let mut consumer = InProcess::new(booking(inbox.park_after(Duration::ZERO)));
+        let mut mapping = Mapping::new(Source::Kinesis);
+        mapping.retries = Some(20);
+        let batch = items("k-open k-deposit k-close m-open");
+        let delivered = mapping.deliver(&batch, &mut consumer).await;
+        assert!(delivered.given_up.is_empty());
+        assert_eq!(booked(&world).await, "k-open m-open");
+        let statuses: Vec<_> = rows(&world)
+            .await
+            .into_iter()
+            .map(|row| row.status)
+            .collect();
+        assert_eq!(statuses, ["stored", "stored"]);
+    }
+}
+
+#[tokio::test]
 async fn a_handler_that_never_ends_is_parked_too() {
     let world = world().await;
     let service = BOOKING[0](world.inbox().park_after(Duration::ZERO));

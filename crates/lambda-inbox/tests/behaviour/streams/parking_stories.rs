@@ -36,7 +36,7 @@ async fn found(world: &World, expected: &Value) -> Value {
 
 async fn tell(story: &Value, kind: usize, world: &World) {
     let number = |of: &Value, default| of.as_u64().unwrap_or(default);
-    let inbox = world.inbox().overtake(story["overtake"] != false);
+    let inbox = world.inbox().overtake(story["overtake"] == true);
     let service =
         BOOKING[kind](inbox.park_after(Duration::from_secs(number(&story["park_after_s"], 300))));
     let source = match story["source"] == "activemq" {

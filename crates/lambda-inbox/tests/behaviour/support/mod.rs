@@ -112,6 +112,8 @@ impl World {
         let reports = Arc::clone(&self.reports);
         // One after the other, so that a test can count on the order.
         Inbox::builder("payments", connector)
+            // Most tests of streams need a record with a group to be parked.
+            .overtake(true)
             .connections(1)
             .on_outcome(move |report| reports.lock().unwrap().push(report.clone()))
     }

@@ -229,7 +229,9 @@ fn consumer(
     world: &World,
     verdicts: &Verdicts,
 ) -> InProcess<InboxService, InboxEvent> {
-    let inbox = Inbox::builder("hostile", world.database.options()).park_after(Duration::ZERO);
+    let inbox = Inbox::builder("hostile", world.database.options())
+        .park_after(Duration::ZERO)
+        .overtake(true);
     InProcess::new(service(case, patience, inbox, verdicts.clone()))
 }
 
