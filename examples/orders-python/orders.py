@@ -16,7 +16,6 @@ inbox = create_inbox(
     unwrap=["sns"],
     key="/order/id",
     schema=OrderPlaced,
-    strict=True,
     sqs=boto3.client("sqs"),
 )
 

@@ -12,7 +12,6 @@ const inbox = createInbox('orders', db, {
   unwrap: ['sns'],
   key: '/order/id',
   schema: OrderPlaced,
-  strict: true,
   sqs: new SQSClient(),
 });
 

@@ -8,7 +8,7 @@ const { databaseConfig } = require('lambda-inbox/connect');
 const { Pool } = require('pg');
 
 const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
-const inbox = createInbox('payments', pool, { strict: true });
+const inbox = createInbox('payments', pool);
 
 // All that the handler writes through `tx` commits once or not at all.
 exports.handler = inbox.handler(async (message, tx) => {

@@ -6,7 +6,7 @@ import json
 from lambda_inbox import Permanent, create_inbox
 from lambda_inbox.connect import connect
 
-inbox = create_inbox("payments", connect, strict=True)
+inbox = create_inbox("payments", connect)
 
 
 @inbox.handler

@@ -24,7 +24,7 @@ class Payment(BaseModel):
 def function_for(url: str) -> Callable[[Any, Any], dict[str, Any]]:
     key = JsonPointer("/id", scope_at="/tenant")
     # Without prepared statements, the connection also works behind a pooler.
-    inbox = create_inbox("bank", lambda: psycopg.connect(url, prepare_threshold=None), key=key, schema=Payment, sqs=sqs, strict=True)
+    inbox = create_inbox("bank", lambda: psycopg.connect(url, prepare_threshold=None), key=key, schema=Payment, sqs=sqs)
 
     @inbox.handler
     def handler(message: InboxMessage[Payment], tx: psycopg.Connection) -> None:

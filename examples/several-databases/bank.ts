@@ -10,7 +10,7 @@ const sqs = new SQSClient();
 
 export function functionFor(url: string) {
   const pool = new Pool({ connectionString: url, idleTimeoutMillis: 300_000, allowExitOnIdle: true });
-  const inbox = createInbox('bank', pool, { key: { pointer: '/id', scopeAt: '/tenant' }, schema: Payment, sqs, strict: true });
+  const inbox = createInbox('bank', pool, { key: { pointer: '/id', scopeAt: '/tenant' }, schema: Payment, sqs });
 
   return inbox.handler(async ({ body: { id, tenant, amount, to } }, tx) => {
     const updated = await tx.query('UPDATE tenant_account SET balance = balance + $1 WHERE tenant = $2', [to ? -amount : amount, tenant]);

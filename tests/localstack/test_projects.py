@@ -76,7 +76,6 @@ class Generated(Case):
         self.assert_finds(project, ("package.json", "--outdir=dist", "--outdir=dist && no-such-step", "no-such-step.*not found"))
         self.assertEqual(project.run("ls dist"), "release.js\n")
         project.run("npx --no-install tsc")
-        self.enterContext(project.edited("src/handler.ts", ", strict: true", ""))
         self.assert_finds(
             project,
             NO_PARTIAL_RESPONSES,
@@ -90,7 +89,7 @@ class Generated(Case):
         project = Project(self.folder(), "python")
         self.assertRegex(project.run(project.command), "(?s)Collecting localstack.*1 passed")
         self.assertFalse((project.folder / "dist").exists())
-        self.enterContext(project.edited("src/handler.py", ", strict=True", ""))
+        self.enterContext(project.edited("src/handler.py", "schema=Payment", "schema=Payment, strict=False"))
         self.assert_finds(
             project,
             NO_PARTIAL_RESPONSES,

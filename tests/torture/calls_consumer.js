@@ -29,7 +29,7 @@ async function ask(request, json) {
 const concurrency = SETUP.endsWith('two') ? 2 : 1;
 const pool = new Pool({ connectionString: DATABASE_URL, max: concurrency + 1 });
 pool.on('error', ignore).on('connect', (client) => client.on('error', ignore));
-const inbox = createInbox(SERVICE, pool, { concurrency, strict: true, logger });
+const inbox = createInbox(SERVICE, pool, { concurrency, logger });
 
 function callOnce(name, number, { json }) {
   const since = Date.now();

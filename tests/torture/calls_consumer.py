@@ -104,8 +104,8 @@ async def pay_async(message: InboxMessage, tx: psycopg.AsyncConnection) -> None:
 
 if os.environ["SETUP"].endswith("two"):
     pool = AsyncConnectionPool(URL, min_size=0, max_size=3, open=False)
-    inbox = create_inbox(SERVICE, pool, concurrency=2, strict=True)
+    inbox = create_inbox(SERVICE, pool, concurrency=2)
     handler = inbox.handler(pay_async)
 else:
-    inbox = create_inbox(SERVICE, lambda: psycopg.connect(URL), strict=True)
+    inbox = create_inbox(SERVICE, lambda: psycopg.connect(URL))
     handler = inbox.handler(pay)

@@ -7,7 +7,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { Permanent, createInbox, exactlyOnce } = require('lambda-inbox');
 const { Client, Pool } = require('pg');
 
-const { DATABASE_URL: connectionString, DEFECT, DEFECT_EVERY, JOIN, NEXT_QUEUE, ORM, SERVICE, SETUP, STRICT, WRITER } = process.env;
+const { DATABASE_URL: connectionString, DEFECT, DEFECT_EVERY, JOIN, NEXT_QUEUE, ORM, SERVICE, SETUP, WRITER } = process.env;
 // exactlyOnce tells no key, so we take it from what the claim has noted in the transaction.
 const KEY = "coalesce($6, split_part(current_setting('inbox.claimed', true), ' ', 3), '')";
 const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key) VALUES ($1, $2, $3, $4, $5, ${KEY})`;
@@ -78,7 +78,7 @@ function withInbox(pool) {
   const [client, asPg] = clientOf(pool);
   // The torture's SQS sends no checksums.
   const sqs = NEXT_QUEUE && new (require('@aws-sdk/client-sqs').SQS)({ md5: false });
-  const inbox = createInbox(SERVICE, client, { concurrency: pool.options.max, join: Boolean(JOIN), strict: Boolean(STRICT), logger, sqs });
+  const inbox = createInbox(SERVICE, client, { concurrency: pool.options.max, join: Boolean(JOIN), logger, sqs });
   return inbox.handler(async (message, tx) => {
     const payment = paymentOf(message.text);
     if (NEXT_QUEUE) await inbox.publish(tx, NEXT_QUEUE, payment, { group: message.group });

@@ -112,7 +112,7 @@ async def book_async(connection, payment):
 
 def with_inbox():
     """Two connections need asyncio."""
-    options = {"strict": "STRICT" in os.environ}
+    options = {}
     if NEXT_QUEUE:
         import boto3
 

@@ -5,6 +5,7 @@
 const { existsSync, readFileSync } = require('node:fs');
 const { extname } = require('node:path');
 const { pathToFileURL } = require('node:url');
+const { printable } = require('../core/ground/errors');
 const { itemsOf } = require('../core/source/events');
 const { lambdaContext } = require('../testing/events');
 
@@ -29,9 +30,10 @@ async function invoke(file, name) {
   return failed ? 1 : 0;
 }
 
-/** @type {(id: string, outcome: string, reason?: string) => void} */
+/** An ID or an error can contain a message's control characters. @type {(id: string, outcome: string, reason?: string) => void} */
 function printOutcome(id, outcome, reason) {
-  console.log(outcome === 'duplicate' ? `${id}: duplicate skipped` : `${id}: ${outcome}${reason ? `: ${reason}` : ''}`);
+  const why = reason ? `: ${reason.split('\n').map(printable).join('\n')}` : '';
+  console.log(`${printable(id)}: ${outcome === 'duplicate' ? 'duplicate skipped' : outcome + why}`);
 }
 
 /** @type {(file: string) => unknown} */

@@ -2,7 +2,7 @@ const { createInbox } = require('lambda-inbox');
 const { Pool } = require('pg');
 
 if (!process.env.DATABASE_URL) throw new Error('DATABASE_URL is not set');
-const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }), { strict: true });
+const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }));
 
 exports.handler = inbox.handler(async (message, tx) => {
   const { account, amount } = message.body;

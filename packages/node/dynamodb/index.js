@@ -23,6 +23,7 @@ function createDynamoDBInbox(consumer, client, options = {}) {
     ...sharedSettings({ name: 'createDynamoDBInbox', known: OPTIONS, decodesBodies: true }, consumer, options),
     concurrency: whole(options.concurrency ?? variable('CONCURRENCY') ?? 1, 'concurrency (or LAMBDA_INBOX_CONCURRENCY)', 1),
     failureLog: false,
+    allowsLateLocks: false,
     claimWaitMs: 0,
   };
   checkSchema(options.schema);

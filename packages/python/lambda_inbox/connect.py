@@ -17,6 +17,7 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
+from ._core.clients.watch.pools import watch_opened
 from ._core.connection.rotation import database_urls, log_in, may_be_rotating
 from ._core.connection.variables import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
 from ._core.ground.aws import preload_service
@@ -47,6 +48,8 @@ def connect(**options: Any) -> psycopg.Connection[Any]:
     and verify its certificate, unless `sslmode` or LAMBDA_INBOX_DB_TLS specifies a weaker mode. Prepared statements are disabled, so the
     connection is safe behind a pooler. `options` are passed to `psycopg.connect`. Every failure raises `psycopg.OperationalError`.
 
+    A handler's write on such a connection is outside of `tx`, so it fails the message unless it runs in `inbox.outside`.
+
     Pass the function itself to the inbox or to SQLAlchemy, so that they can reconnect::
 
         from lambda_inbox.connect import connect
@@ -55,7 +58,7 @@ def connect(**options: Any) -> psycopg.Connection[Any]:
         engine = create_engine("postgresql+psycopg://", creator=connect)
     """
     with _as_outage():
-        return log_in(lambda url: psycopg.connect(url, **_defaults(url) | options))
+        return watch_opened(log_in(lambda url: psycopg.connect(url, **_defaults(url) | options)))
 
 
 async def connect_async(**options: Any) -> psycopg.AsyncConnection[Any]:
@@ -64,7 +67,7 @@ async def connect_async(**options: Any) -> psycopg.AsyncConnection[Any]:
     with _as_outage():
         while url := await asyncio.get_running_loop().run_in_executor(_login_thread, lambda: next(urls, "")):
             try:
-                return await psycopg.AsyncConnection.connect(url, **_defaults(url) | options)
+                return watch_opened(await psycopg.AsyncConnection.connect(url, **_defaults(url) | options))
             except Exception as error:  # noqa: BLE001 - any error may quote the URL
                 reason = why_not_connected(error, url)
             if not may_be_rotating(reason):

@@ -265,6 +265,29 @@ class OnRedis(WithRedis):
             self.assertEqual(mailer.deliver([first, second]), ids(second))
             self.assertRegex(mailer.logged(), "cannot use Redis.*command not allowed when used memory")
 
+    def test_a_server_that_evicts_is_refused_unless_that_is_allowed(self):
+        for package, option in (NODE, "allowEviction"), (PYTHON, "allow_eviction"):
+            self.redis.config_set("maxmemory-policy", "allkeys-lfu", "maxmemory", "64mb")
+            mailer, only = self.start(package), record()
+            for _ in range(2):
+                self.assertEqual((mailer.deliver([only]), mailer.sent()), (ids(only), []))
+            self.assertRegex(mailer.logged(), f"noeviction.*{option}")
+            for allowing in {option: True}, {"variables": {"LAMBDA_INBOX_REDIS_ALLOW_EVICTION": "on"}}:
+                self.assertEqual(self.start(package, **allowing).deliver([record()]), [])
+            self.redis.config_set("maxmemory", 0)
+            self.assertEqual(mailer.deliver([only]), [])
+
+    def test_a_server_that_hides_its_policy_is_accepted(self):
+        self.redis.config_set("maxmemory-policy", "allkeys-lfu", "maxmemory", "64mb")
+        self.redis.execute_command("ACL", "SETUSER", "default", "-info")
+        for package in NODE, PYTHON:
+            self.assertEqual(self.start(package).deliver([record()]), [])
+
+    def test_a_returned_error_fails_its_message(self):
+        for package in NODE, PYTHON:
+            mailer, only = self.start(package), record("returns an error")
+            self.assertEqual((mailer.deliver([only]), self.redis.get(key(only))), (ids(only), None))
+
     def test_a_foreign_value_fails_its_record_and_stays_and_no_body_is_logged(self):
         def check(package):
             mailer, batch = self.start(package, function="mailer"), [record(), record(), record('{"iban": DE89 s3cret'), record()]

@@ -9,7 +9,7 @@ class Payment(BaseModel):
     amount: int
 
 
-inbox = create_inbox("payments", connect, schema=Payment, strict=True)
+inbox = create_inbox("payments", connect, schema=Payment)
 
 
 @inbox.handler

@@ -165,7 +165,7 @@ test('a service joins, and its note does not', async ({ onTestFinished }) => {
   const { db, orders } = await import('./service.js');
   onTestFinished(() => db.$client.end());
   const Order = z.object({ account: z.int(), amount: z.int() });
-  const inbox = createInbox('orders', db, { join: true, strict: true, schema: Order });
+  const inbox = createInbox('orders', db, { join: true, schema: Order });
   const handler = inbox.handler((message) => orders.place(message.body));
   const noting = inbox.handler(async (message) => {
     await inbox.outside(() => orders.noteAttempt(message.id));

@@ -186,7 +186,7 @@ def test_a_webhook_is_called_once_on_redis():
 def test_a_service_joins_and_its_note_does_not(database):
     orders = import_module("service")
     engine = orders.engine
-    inbox = create_inbox("orders", engine, join=True, strict=True)
+    inbox = create_inbox("orders", engine, join=True)
 
     @inbox.handler
     def handler(message):

@@ -38,9 +38,9 @@ for (const name of WATCHED) {
 }
 
 for (const name of WATCHED.filter((it) => !BY_HAND.includes(it))) {
-  test(`${name}: with strict, a write beside a nested transaction fails the message only if that rolls back`, async (t) => {
+  test(`${name}: a write beside a nested transaction fails the message only if that rolls back`, async (t) => {
     const { db, run, nest } = await service(t, name);
-    const handler = inboxOn(db, { strict: true }).handler(async ({ body: { id } }, tx) => {
+    const handler = inboxOn(db).handler(async ({ body: { id } }, tx) => {
       const begun = gate();
       const beside = begun.then(() => run(id === 'reads' ? 'SELECT id FROM booking' : insert(id), tx));
       await nest(tx, async () => {
@@ -69,7 +69,7 @@ for (const name of WATCHED.filter((it) => !['pg-promise', 'knex', 'typeorm', 'se
 }
 
 test('two savepoints of one awaited query do not count as work that runs at once', async () => {
-  const handler = inboxOn(shop.pool, { strict: true }).handler(async (_, tx) => {
+  const handler = inboxOn(shop.pool).handler(async (_, tx) => {
     await tx.query(`SAVEPOINT outer_part; ${insert('kept')}; SAVEPOINT inner_part; ${insert('undone')}`);
     await tx.query('ROLLBACK TO inner_part');
   });

@@ -5,7 +5,7 @@
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { writeIn } = require('../../node/core/clients/statement');
-const { failureIn } = require('../../node/core/inbox/result');
+const { failureIn } = require('../../node/core/outcome/returned');
 
 test('which query writes', () => {
   for (const { sql, write } of require('../../../tests/conformance/handlers/writes.json')) assert.equal(writeIn(sql) ?? null, write, sql);

@@ -28,12 +28,12 @@ const openClaims = 'SELECT count(backend_xid)::int AS count FROM pg_stat_activit
 
 for (const [name, nestsOf] of Object.entries(NESTS)) {
   for (const [path, prepare] of Object.entries(PATHS)) {
-    test(`${name} ${path}: a hook's write through tx is stored once after the COMMIT, with strict and a pool of one`, async (t) => {
+    test(`${name} ${path}: a hook's write through tx is stored once after the COMMIT, with a pool of one`, async (t) => {
       const { db, run } = await open(t, name, 1);
       const nestWithHook = nestsOf(db);
       prepare(db);
       const seen = [];
-      const handler = inboxOn(db, { strict: true }).handler(async ({ body: { id } }, tx) => {
+      const handler = inboxOn(db).handler(async ({ body: { id } }, tx) => {
         seen.push(`${id} begins after ${await shop.booked()}`);
         await run(tx, insert(id));
         await nestWithHook(tx, async () => {

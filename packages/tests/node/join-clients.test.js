@@ -12,7 +12,7 @@ const { PrismaClient, PrismaPg } = require('./prisma');
 const { ignore, refuse, service } = require('./services');
 
 const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next';
-const joined = (db) => inboxOn(db, { join: true, strict: true });
+const joined = (db) => inboxOn(db, { join: true });
 
 const PRISMA_SETUPS = {
   'with a Pool': async (t) => (await service(t, 'prisma', 1)).db,
@@ -50,7 +50,7 @@ test('a PrismaClient that cannot join is refused at startup', () => {
   const native = new PrismaClient({ adapter: new PrismaPg({}) });
   native._engine.name = 'LibraryEngine';
   assert.throws(() => joined(native), /native query engine.*engineType = "client"/);
-  inboxOn(native, { strict: true });
+  inboxOn(native);
   const other = new PrismaClient({ adapter: Object.assign(new PrismaPg({}), { adapterName: '@prisma/adapter-neon' }) });
   assert.throws(() => joined(other), /join needs node-postgres.*PrismaPg/);
 });
@@ -111,7 +111,7 @@ test("with CLS, a model's hook still finds the message's transaction", async (t)
 for (const join of [true, false]) {
   test(`with CLS and join ${join}, a write in inbox.outside survives the rollback`, async (t) => {
     const db = await sequelizeWithCls(t);
-    const inbox = inboxOn(db, { join, strict: true });
+    const inbox = inboxOn(db, { join });
     const handler = inbox.handler(async () => {
       await inbox.outside(() => db.query(insert('note')));
       await db.query(insert('undone')).then(refuse);

@@ -14,7 +14,7 @@ const { JOINING, ignore, refuse, service } = require('./services');
 
 const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next.fifo';
 const BOOK_TENANT = "INSERT INTO booking SELECT coalesce(nullif(current_setting('shop.tenant', true), ''), 'none')";
-const joined = (db) => inboxOn(db, { join: true, strict: true });
+const joined = (db) => inboxOn(db, { join: true });
 
 async function assertProcessed(db, handle, rows) {
   const [{ outcome, reason }] = await deliver(joined(db).handler(handle), orders('a'));

@@ -16,7 +16,7 @@ const { JOINING, gate, ignore, refuse, service } = require('./services');
 /** While the inbox waits, it polls with timers of this length. */
 const POLL_MS = 2;
 const FAILED = 'failed, retried';
-const joined = (db) => inboxOn(db, { join: true, strict: true });
+const joined = (db) => inboxOn(db, { join: true });
 
 /** Runs one job at a time, and starts each in the context of the job that has just ended. */
 function limiter() {

@@ -35,6 +35,7 @@ async function send({ messageId, body }, idempotencyKey) {
   appendFileSync(SENT, `${JSON.stringify([messageId, idempotencyKey])}\n`);
   if (body === 'fails') throw new Error('the mailbox is full');
   if (body === 'is poison') throw new Permanent('there is no such mailbox');
+  if (body === 'returns an error') return new Error('the mailbox is full');
   if (body === 'dies') process.kill(process.pid, 'SIGKILL');
   if (body.startsWith('{')) JSON.parse(body);
   if (body.startsWith('takes')) await clock.sleep(1000 * body.split(' ')[1]);

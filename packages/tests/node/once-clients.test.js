@@ -33,7 +33,7 @@ async function assertChargesOnce(handler) {
 }
 
 for (const name of Object.keys(clients)) {
-  test(`${name}: with strict, concurrent calls share one spare connection and survive a rollback`, async (t) => {
+  test(`${name}: concurrent calls share one spare connection and survive a rollback`, async (t) => {
     const { db, run } = await open(t, name, 4);
     const allHaveStarted = gate();
     const call = async (id) => {
@@ -41,7 +41,7 @@ for (const name of Object.keys(clients)) {
       if (cards.charged.length === 3) allHaveStarted.open();
       return allHaveStarted.then(() => result);
     };
-    await assertChargesOnce(charging(inboxOn(db, { strict: true, concurrency: 3 }), run, call));
+    await assertChargesOnce(charging(inboxOn(db, { concurrency: 3 }), run, call));
   });
 
   if (!ADAPTERS.includes(name)) {
@@ -68,7 +68,7 @@ for (const name of Object.keys(clients)) {
 for (const name of JOINING) {
   test(`${name}: with join, a call within the application's own transaction survives a rollback`, async (t) => {
     const { joinable, run, transaction } = await service(t, name, 2);
-    const inbox = inboxOn(joinable, { join: true, strict: true });
+    const inbox = inboxOn(joinable, { join: true });
     const pay = (id) => transaction(async (own) => run(insert(await inbox.once('charge', id, () => cards.charge(id))), own));
     await assertChargesOnce(inbox.handler(({ body }) => pay(body.id)));
   });

@@ -75,7 +75,7 @@ for (const name of WATCHED) {
     // The prototypes of these objects cannot be reached from their clients.
     const roots = [globalThis, process._events, ...BUILT_IN, db, (db.$client ?? db).unsafe?.(''), db.getExecutor?.(), db._requestHandler];
     const before = functionsIn(roots);
-    const handler = inboxOn(db, { strict: true }).handler(async (_, tx) => {
+    const handler = inboxOn(db).handler(async (_, tx) => {
       await run(tx, insert('a'));
       await run(db, 'SELECT 1');
       tx.afterCommit?.(() => {});

@@ -116,8 +116,11 @@ function released(consumer, { db }, options) {
   const book = async (record, claim) => {
     const client = await db.connect();
     try {
+      const { before, after } = /"(before|after)"/.test(record.body) ? JSON.parse(record.body) : {};
       await client.query('BEGIN');
+      if (before) await client.query(before);
       await claim((sql) => client.query(sql));
+      if (after) await client.query(after);
       if (record.body.includes('is poison')) throw new Permanent('there is no such currency');
       await client.query('INSERT INTO effect VALUES ($1)', [record.messageId]);
       await client.query('COMMIT');

@@ -4,14 +4,14 @@ from support import MIGRATIONS, ROOT, Database
 from support.create_inbox import SideBySide, for_each, message, with_tables
 from support.events import kinesis
 
-VERSION_27 = (ROOT / "crates/lambda-inbox/tests/formats/27.sql").read_text(encoding="utf-8")
+VERSION_28 = (ROOT / "crates/lambda-inbox/tests/formats/28.sql").read_text(encoding="utf-8")
 ROWS = "SELECT ARRAY[(SELECT count(*) FROM effect), (SELECT count(*) FROM lambda_inbox.inbox), count(*)] FROM lambda_inbox.inbox_parked"
 
 
 class OutdatedTables(SideBySide):
     @for_each
     def test_every_invocation_fails_until_they_are_migrated_and_then_the_same_process_works(self, function):
-        database = with_tables(Database(scripts=[VERSION_27]))
+        database = with_tables(Database(scripts=[VERSION_28]))
         self.addCleanup(database.drop)
         function = self.start(function, database, AWS_LAMBDA_FUNCTION_NAME="payments")
         forms = "short", "bulk", "released"
@@ -24,7 +24,7 @@ class OutdatedTables(SideBySide):
 
         # The stored records of the dump would run too.
         function.sql("DELETE FROM lambda_inbox.inbox_parked")
-        for script in MIGRATIONS[27:]:
+        for script in MIGRATIONS[28:]:
             function.sql(script)
         for form, event in cases:
             self.assertEqual(function.invoke(event, form=form), {"batchItemFailures": []}, function.logged())

@@ -35,6 +35,8 @@ def send(record, idempotency_key):
         raise NoErrors("the mailbox is full")
     if body == "is poison":
         raise Permanent("there is no such mailbox")
+    if body == "returns an error":
+        return OSError("the mailbox is full")
     if body == "dies":
         os.kill(os.getpid(), signal.SIGKILL)
     if body.startswith("{"):

@@ -80,7 +80,7 @@ def work_sync(message, tx):
 from lambda_inbox import create_inbox
 
 os.environ.update(AWS_LAMBDA_LOG_LEVEL="fatal", LAMBDA_INBOX_SEND_OUTBOX="off")
-inbox = create_inbox("payments", client.db, strict=True, join=joins, schema=lambda body: body + 0)
+inbox = create_inbox("payments", client.db, join=joins, schema=lambda body: body + 0)
 function = inbox.handler(work_async if client.is_async else work_sync)
 sys.meta_path.insert(0, NotesImports())
 records = [{"messageId": str(uuid.uuid4()), "body": body} for body in ("1", '"not a number"', "3")]

@@ -292,8 +292,13 @@ def released(consumer, url, options):
     connection = psycopg.connect(url, autocommit=True)
 
     def book(record, claim):
+        sql = json.loads(record["body"]) if '"before"' in record["body"] or '"after"' in record["body"] else {}
         with connection.transaction():
+            if "before" in sql:
+                connection.execute(sql["before"])
             claim(connection.execute)
+            if "after" in sql:
+                connection.execute(sql["after"])
             if "is poison" in record["body"]:
                 raise Permanent("there is no such currency")
             connection.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])

@@ -111,7 +111,7 @@ class Finalizers(Existing):
         for db, joins in *clients, *((db, True) for db in self.clients()):
             for fail in FAILURES:
                 with self.subTest(fail.__name__, db=db):
-                    self.assert_only_b_is_stored(create_inbox("payments", db, join=joins, strict=True).handler(handler))
+                    self.assert_only_b_is_stored(create_inbox("payments", db, join=joins).handler(handler))
 
     def test_the_error_keeps_its_lines_and_its_outcome(self):
         @dataclass(frozen=True)

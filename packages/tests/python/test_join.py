@@ -188,7 +188,7 @@ class Join(Existing):
             event.listen(tx, "after_commit", lambda _: save(engine, self.database.one("SELECT count(*) FROM effect")))
 
         for engine in self.engines():
-            self.assert_stored(self.handle(engine, handler, join=True, strict=True), "1a")
+            self.assert_stored(self.handle(engine, handler, join=True), "1a")
 
     def test_a_global_session_must_commit_and_forgets_what_has_failed(self):
         session = scoped_session(sessionmaker(self.engine(), expire_on_commit=False))

@@ -64,7 +64,7 @@ class Process(Existing):
             run(tx, put("a"))
 
         self.addCleanup((ended := threading.Event()).set)
-        self.assert_stored(self.handle(self.connecting(), handler, strict=True), "a")
+        self.assert_stored(self.handle(self.connecting(), handler), "a")
 
     def test_a_finished_task_is_forgotten_while_the_handler_runs(self):
         async def download():

@@ -14,7 +14,7 @@ from lambda_inbox._core.ground.statement import write_of
 from lambda_inbox._core.key.key import idempotency_key
 from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
 from lambda_inbox._core.outcome.actions import action_of
-from lambda_inbox._core.postgres.warnings import failure_in
+from lambda_inbox._core.outcome.returned import failure_in
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
 from lambda_inbox._core.streams.parking.table import row_id

@@ -30,7 +30,7 @@ class Mailer:
         self.process, self.deliver, self.invoke = self.consumer.process, self.consumer.deliver, self.consumer.invoke
         self.logged_before = len(self.consumer.logged())
         usual = {"AWS_LAMBDA_FUNCTION_NAME": function, "LAMBDA_INBOX_RETENTION": "", "LAMBDA_INBOX_CONCURRENCY": "", "LAMBDA_INBOX_MISMATCH_POLICY": ""}
-        variables = usual | {"REDIS_URL": url, "SENT": str(file), "LOGS_OUTCOMES": ""} | (variables or {})
+        variables = usual | {"REDIS_URL": url, "SENT": str(file), "LOGS_OUTCOMES": "", "LAMBDA_INBOX_REDIS_ALLOW_EVICTION": ""} | (variables or {})
         print(json.dumps({"setup": {"name": package[1], "options": options, "variables": variables}}), file=self.process.stdin, flush=True)
 
     def stop(self):

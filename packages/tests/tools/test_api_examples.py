@@ -54,7 +54,7 @@ class Node(Examples):
         import { z } from 'zod';
         const Payment = z.object({ account: z.int(), amount: z.int() });
     """
-    INBOX = "const inbox = createInbox('payments', pool, { schema: Payment, strict: true });\n"
+    INBOX = "const inbox = createInbox('payments', pool, { schema: Payment });\n"
     DELIVER = """
         import assert from 'node:assert/strict';
         import { deliver, deliverWithFailure, sqsEvent } from 'lambda-inbox/testing';

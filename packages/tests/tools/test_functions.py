@@ -379,7 +379,7 @@ class Functions:
             self.prune(PRUNE_CONSUMERS="Payments", environment={"AWS_LAMBDA_FUNCTION_NAME": "its-own-prune"})
 
     def test_it_neither_prunes_nor_sends_until_outdated_tables_are_migrated(self):
-        database = Database(scripts=[(ROOT / "crates/lambda-inbox/tests/formats/27.sql").read_text(encoding="utf-8")])
+        database = Database(scripts=[(ROOT / "crates/lambda-inbox/tests/formats/28.sql").read_text(encoding="utf-8")])
         self.addCleanup(database.drop)
         database.connection.execute("UPDATE lambda_inbox.inbox SET processed_at = now() - interval '100 days'")
         keys, url = "SELECT count(*) FROM lambda_inbox.inbox", {"DATABASE_URL": database.url}

@@ -48,6 +48,11 @@ class EachLanguage:
         (self.folder / "saved.json").write_bytes(event.encode("latin-1"))
         self.assertIn("UTF-8", self.type("invoke", "saved.json", code=3).stderr)
 
+    def test_control_characters_do_not_reach_the_terminal(self):
+        event = (self.folder / "event.json").read_text().replace("m-1", r"m\u001b]0;title\u0007\u009b1")
+        (self.folder / "saved.json").write_text(event)
+        self.assertEqual(self.type("invoke", "saved.json").stdout, "m\ufffd]0;title\ufffd\ufffd1: processed\n")
+
     def test_mistakes_name_their_fix(self):
         for text in "{", "null", '{"account": 7}', '{"Records": []}', '{"Records": [{"messageId": "m-1", "body": {}}]}':
             (self.folder / "wrong.json").write_text(text)

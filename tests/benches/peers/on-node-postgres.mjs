@@ -34,21 +34,21 @@ async function byHand() {
 
 /** @returns {Consumer} */
 function withCreateInbox() {
-  return createInbox('bench', pool, { concurrency, strict: true }).handler(async (message, tx) => {
+  return createInbox('bench', pool, { concurrency }).handler(async (message, tx) => {
     await tx.query({ ...CREDIT, values: [accountOf(message.body)] });
   });
 }
 
 /** @returns {Consumer} */
 function joinedStatement() {
-  return createInbox('bench', pool, { join: true, strict: true }).handler(async (message) => {
+  return createInbox('bench', pool, { join: true }).handler(async (message) => {
     await pool.query({ ...CREDIT, values: [accountOf(message.body)] });
   });
 }
 
 /** @returns {Consumer} */
 function joinedTransaction() {
-  return createInbox('bench', pool, { join: true, strict: true }).handler(async (message) => {
+  return createInbox('bench', pool, { join: true }).handler(async (message) => {
     const client = await pool.connect();
     try {
       await client.query('BEGIN');
@@ -83,7 +83,7 @@ function withExactlyOnce() {
 
 /** @returns {Consumer} */
 function bulk() {
-  return createInbox('bench', pool, { strict: true }).bulkHandler(async (messages, tx) => {
+  return createInbox('bench', pool).bulkHandler(async (messages, tx) => {
     await tx.query({ ...CREDIT_ALL, values: [messages.map((message) => accountOf(message.body))] });
   });
 }

@@ -131,7 +131,7 @@ function byHand({ transaction, claim, credit }) {
 
 /** @type {(orm: Orm) => Consumer} */
 function withCreateInbox({ db, options, credit }) {
-  return createInbox('bench', db, { ...options, strict: true }).handler(async (message, tx) => {
+  return createInbox('bench', db, options).handler(async (message, tx) => {
     await credit(tx, accountOf(message.body));
   });
 }

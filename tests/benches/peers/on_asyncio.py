@@ -36,7 +36,7 @@ def with_create_inbox() -> Function:
     async def credit(message: InboxMessage[Any], tx: AsyncConnection[Any]) -> None:
         await tx.execute(CREDIT, [message.body["account"]])
 
-    return create_inbox("bench", make_pool(), concurrency=CONCURRENCY, strict=True).handler(credit)
+    return create_inbox("bench", make_pool(), concurrency=CONCURRENCY).handler(credit)
 
 
 def with_exactly_once() -> Function:

@@ -41,7 +41,7 @@ def by_hand() -> Function:
 
 
 def with_create_inbox() -> Function:
-    return create_inbox("bench", connection, strict=True).handler(lambda message, _tx: credit(message.body["account"]))
+    return create_inbox("bench", connection).handler(lambda message, _tx: credit(message.body["account"]))
 
 
 CONSUMERS = {"by_hand": by_hand, "create_inbox": with_create_inbox}

@@ -51,7 +51,7 @@ def with_create_inbox() -> Function:
     def credit(message: InboxMessage[Any], tx: psycopg.Connection[Any]) -> None:
         tx.execute(CREDIT, [message.body["account"]])
 
-    return create_inbox("bench", connect, strict=True).handler(credit)
+    return create_inbox("bench", connect).handler(credit)
 
 
 def joined_statement() -> Function:
@@ -61,7 +61,7 @@ def joined_statement() -> Function:
         with pool.connection() as connection:
             connection.execute(CREDIT, [message.body["account"]])
 
-    return create_inbox("bench", pool, join=True, strict=True).handler(credit)
+    return create_inbox("bench", pool, join=True).handler(credit)
 
 
 def joined_transaction() -> Function:
@@ -71,7 +71,7 @@ def joined_transaction() -> Function:
         with pool.connection() as connection, connection.transaction():
             connection.execute(CREDIT, [message.body["account"]])
 
-    return create_inbox("bench", pool, join=True, strict=True).handler(credit)
+    return create_inbox("bench", pool, join=True).handler(credit)
 
 
 def with_exactly_once() -> Function:
@@ -89,7 +89,7 @@ def bulk() -> Function:
     def credit(messages: list[InboxMessage[Any]], tx: psycopg.Connection[Any]) -> None:
         tx.execute(CREDIT_ALL, [[message.body["account"] for message in messages]])
 
-    return create_inbox("bench", connect, strict=True).bulk_handler(credit)
+    return create_inbox("bench", connect).bulk_handler(credit)
 
 
 CONSUMERS = {

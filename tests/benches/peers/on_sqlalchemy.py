@@ -38,7 +38,7 @@ def by_hand() -> Function:
 
 
 def with_create_inbox() -> Function:
-    return create_inbox("bench", sessions, strict=True).handler(lambda message, tx: credit(tx, message.body["account"]))
+    return create_inbox("bench", sessions).handler(lambda message, tx: credit(tx, message.body["account"]))
 
 
 CONSUMERS = {"by_hand": by_hand, "create_inbox": with_create_inbox}

@@ -51,7 +51,6 @@ pub(crate) async fn run(
             variables.retain(|it| it.0 != "LAMBDA_INBOX_ONE_FLUSH");
             variables.extend([
                 (more, "on".into()),
-                ("STRICT", "on".into()),
                 ("LAMBDA_INBOX_OUTBOX_IDS", "lasting".into()),
             ]);
             let function = Function::start(&world, &world.consumer(), variables).await?;

@@ -48,7 +48,7 @@ function queryAndCommit(client, sql, ms, onSend = () => {}) {
   }
   return onAConnection(client, ms, ({ run }) => {
     onSend();
-    return run(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${sql}; COMMIT`);
+    return run(`BEGIN ISOLATION LEVEL READ COMMITTED; ${sql}; COMMIT`);
   }).catch((error) => queryAndCommit(fallback(client, error), sql, ms, onSend));
 }
 

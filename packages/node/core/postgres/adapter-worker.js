@@ -41,7 +41,7 @@ function adapterWorker(adapter, invocation, handler) {
         });
         const claim = async () => {
           if (handler.level) await adapter.query(`SET TRANSACTION ISOLATION LEVEL ${handler.level}`, tx);
-          return first(await adapter.query(claimSqlOf(invocation, message, transactionMs), tx));
+          return first(await adapter.query(claimSqlOf(invocation, message, { leftMs: transactionMs, callerBegan: true }), tx));
         };
         const handle = async () => {
           const id = await claim().catch(async (error) => {

@@ -37,7 +37,8 @@ function driverWorker(driver, invocation, handler) {
   const beginSql = (message, limit, waitMs) => {
     const begin = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
     const savepoint = sendsSavepoint(handler) ? `; SAVEPOINT ${FIRST_SAVEPOINT}` : '';
-    return `${begin}; ${claimSqlOf(invocation, message, transactionMsOf(invocation, handler, limit), waitMs)}${savepoint}`;
+    const how = { leftMs: transactionMsOf(invocation, handler, limit), waitMs, callerBegan: false };
+    return `${begin}; ${claimSqlOf(invocation, message, how)}${savepoint}`;
   };
   const close = async () => {
     const connection = carried?.connection;

@@ -48,10 +48,10 @@ async function runHandler(invocation, guard, message, handler, limit) {
     // Its record may be parked by now, and its group may have gone on.
     if (message.item && attempt.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
     attempt.stage = 'claiming';
-    const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits };
+    const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits, callerBegan: true };
     let answer;
     try {
-      const sql = `${claimMessageSql(consumer, message, how)} || ' ' || ${WHICH_DATABASE}`;
+      const sql = `${claimMessageSql(settings, message, how)} || ' ' || ${WHICH_DATABASE}`;
       [answer, attempt.database] = String(first(guard.notice(await run(sql)))).split(/ (.*)/s);
     } catch (error) {
       attempt.claimError = error;

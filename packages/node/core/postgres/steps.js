@@ -46,9 +46,9 @@ const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, gran
  */
 const transactionMsOf = ({ ends }, { rules }, limit) => Math.max(limit + RESERVE_MS, rules.usesOnce ? ends - clock.now() : 0);
 
-/** @type {(invocation: PostgresInvocation, message: Message, leftMs: number, waitMs?: number) => string} */
-function claimSqlOf({ consumer, settings }, message, leftMs, waitMs = settings.claimWaitMs) {
-  return claimMessageSql(consumer, message, { leftMs, waitMs, callerCommits: false });
+/** @type {(invocation: PostgresInvocation, message: Message, how: { leftMs: number, waitMs?: number, callerBegan: boolean }) => string} */
+function claimSqlOf({ settings }, message, { leftMs, waitMs = settings.claimWaitMs, callerBegan }) {
+  return claimMessageSql(settings, message, { leftMs, waitMs, callerBegan, callerCommits: false });
 }
 
 class Steps {

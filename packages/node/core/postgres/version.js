@@ -5,10 +5,10 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 28;
+const SCHEMA_VERSION_MIN = 29;
 
 /** A function that the migration to that version creates. */
-const NEWEST_FUNCTION = 'prune_results(text[], timestamptz, integer)';
+const NEWEST_FUNCTION = 'watch_locks(boolean)';
 
 const OUTDATED =
   `the inbox's tables are older than schema version ${SCHEMA_VERSION_MIN}, which this release needs: ` +

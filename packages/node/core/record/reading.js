@@ -48,7 +48,8 @@ function readingOf({ key, attribute, unwrap = [], mayDiffer = [], handlesS3TestE
     ignoresS3TestEvents,
     partitionOrder,
     hashesAll: needsText,
-    needsText: readsBodies || ignoresS3TestEvents || mayDiffer.length > 0 || mismatch === 'report',
+    // Two messages can share the key in an attribute, and only their text shows a mismatch.
+    needsText: readsBodies || ignoresS3TestEvents || mayDiffer.length > 0 || (Boolean(attribute) && mismatch === 'report'),
   };
 }
 

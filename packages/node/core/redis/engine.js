@@ -8,6 +8,7 @@ const { agrees } = require('../key/fingerprint');
 const { reason, unlisted } = require('../ground/errors');
 const { causeOfMismatch, idempotencyKey } = require('../key/key');
 const { RESERVE_MS, receivesOf } = require('../record/messages');
+const { throwIfFailure } = require('../outcome/returned');
 const { hindered } = require('../record/state');
 const { Permanent } = require('../source/item');
 const { Places } = require('./limiter');
@@ -41,6 +42,7 @@ const { endsWithin } = require('../ground/deadline');
  * @property {Function} handler
  * @property {number} concurrency
  * @property {number} kept
+ * @property {boolean} checksEviction
  * @property {'report' | 'skip'} mismatch
  * @property {Log} log
  * @property {import('../batch/invocation.js').Spans} spans
@@ -173,7 +175,7 @@ class RedisBatch {
         claim.state = 'abandoned';
         return;
       }
-      await result;
+      throwIfFailure(await result);
       if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, clock.now() - began);
     } catch (error) {
       claim.error = error || new Error("the handler's promise was rejected without a reason");
@@ -205,7 +207,7 @@ class RedisBatch {
 
   /** @type {(claim: Claim, value: string, ends?: number) => Promise<string | undefined>} */
   async #ask({ name, token }, value, ends = this.ends) {
-    const { answer, problem = '' } = await ask(this.settings.client, [name, token, value], this.settings.kept, ends);
+    const { answer, problem = '' } = await ask(this.settings, [name, token, value], ends);
     this.problem ||= problem;
     return answer;
   }

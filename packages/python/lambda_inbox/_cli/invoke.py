@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from .._core.ground.errors import printable
 from .._core.source.events import items_of
 from ..testing import LambdaContext
 
@@ -19,8 +20,9 @@ EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]
 
 class Context(LambdaContext):
     def print_outcome(self, id: str, outcome: str, reason: str | None = None) -> None:
-        why = f": {reason}" if reason else ""
-        print(f"{id}: duplicate skipped" if outcome == "duplicate" else f"{id}: {outcome}{why}", flush=True)
+        """An ID or an error can contain a message's control characters."""
+        why = ": " + "\n".join(map(printable, reason.split("\n"))) if reason else ""
+        print(f"{printable(id)}: {'duplicate skipped' if outcome == 'duplicate' else outcome + why}", flush=True)
 
 
 def invoke(file: Path, name: str) -> int:

@@ -5,7 +5,7 @@ import psycopg
 from lambda_inbox import InboxMessage, create_inbox
 from lambda_inbox.connect import connect
 
-inbox = create_inbox("payments", connect, strict=True)  # connect reads DATABASE_URL
+inbox = create_inbox("payments", connect)  # connect reads DATABASE_URL
 
 
 @inbox.handler

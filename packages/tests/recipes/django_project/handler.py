@@ -9,7 +9,7 @@ django.setup()
 
 from shop.models import Payment
 
-inbox = create_inbox("payments", connection, key="/id", strict=True)
+inbox = create_inbox("payments", connection, key="/id")
 
 
 @inbox.handler

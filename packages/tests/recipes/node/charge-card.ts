@@ -6,7 +6,7 @@ import { post, search } from './provider';
 
 const Payment = z.object({ attempt_id: z.string(), order_id: z.string(), card: z.string(), amount: z.int() });
 const Charge = z.object({ id: z.string(), reference: z.string(), status: z.string() });
-const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment, strict: true });
+const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment });
 
 export const handler = inbox.handler(async ({ body: payment }, tx) => {
   const request = JSON.stringify({ reference: payment.attempt_id, card: payment.card, amount: payment.amount });

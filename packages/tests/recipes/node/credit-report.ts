@@ -6,7 +6,7 @@ import { post } from './provider';
 
 const Loan = z.object({ id: z.string(), company: z.string() });
 const Report = z.object({ score: z.int() });
-const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan, strict: true });
+const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan });
 
 export const handler = inbox.handler(async ({ body: loan }, tx) => {
   const request = JSON.stringify({ reference: loan.id, company: loan.company });

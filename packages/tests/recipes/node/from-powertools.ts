@@ -9,7 +9,7 @@ const persistenceStore = new DynamoDBPersistenceLayer({ tableName: process.env.I
 const config = new IdempotencyConfig({ eventKeyJmesPath: 'powertools_json(body).id' });
 const processor = new BatchProcessor(EventType.SQS);
 
-const inbox = createInbox('payments', pool, { key: '/id', schema: Payment, strict: true });
+const inbox = createInbox('payments', pool, { key: '/id', schema: Payment });
 const inboxHandler = inbox.handler(({ body }, tx) => pay(body, tx));
 
 const processRecord = makeIdempotent(

@@ -7,7 +7,7 @@ import { Payment } from './payments';
 
 async function start() {
   const app = await NestFactory.createApplicationContext(AppModule);
-  const inbox = createInbox('payments', app.get(DataSource), { join: true, strict: true, key: '/id', schema: Payment });
+  const inbox = createInbox('payments', app.get(DataSource), { join: true, key: '/id', schema: Payment });
   return inbox.handler(({ body }) => app.get(PaymentsService).pay(body));
 }
 

@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { post } from './provider';
 
 const Notice = z.object({ id: z.string(), text: z.string(), user_ids: z.string().array() });
-const inbox = createInbox('notices', new Pool(databaseConfig()), { schema: Notice, strict: true });
+const inbox = createInbox('notices', new Pool(databaseConfig()), { schema: Notice });
 
 export const handler = inbox.handler(async ({ body: notice }, tx) => {
   const limit = pLimit(4);

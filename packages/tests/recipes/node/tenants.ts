@@ -12,7 +12,7 @@ const Bonus = z.object({ tenant: z.string(), amount: z.number() });
 const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
 const prisma = new PrismaClient({ adapter: new PrismaPg(pool) });
 
-export const handler = createInbox('bonus', prisma, { strict: true, schema: Bonus }).handler(async ({ body }, tx) => {
+export const handler = createInbox('bonus', prisma, { schema: Bonus }).handler(async ({ body }, tx) => {
   await tx.$executeRaw`SELECT set_config('app.tenant', ${body.tenant}, true)`;
   await tx.account.updateMany({ data: { balance: { increment: body.amount } } });
 });
@@ -29,7 +29,7 @@ const forTenant = (tenant: string) =>
     },
   });
 
-export const joined = createInbox('bonus', prisma, { join: true, strict: true, schema: Bonus }).handler(async ({ body }) => {
+export const joined = createInbox('bonus', prisma, { join: true, schema: Bonus }).handler(async ({ body }) => {
   await forTenant(body.tenant).account.updateMany({ data: { balance: { increment: body.amount } } });
 });
 
@@ -37,6 +37,6 @@ export const joined = createInbox('bonus', prisma, { join: true, strict: true, s
 export const nameless = createInbox('bonus', pool).handler((_, tx) => tx.query('UPDATE account SET balance = -1'));
 
 /** The extension takes the write out of `tx`. */
-export const unjoined = createInbox('bonus', forTenant('ann'), { strict: true }).handler(async (_, tx) => {
+export const unjoined = createInbox('bonus', forTenant('ann')).handler(async (_, tx) => {
   await tx.account.updateMany({ data: { balance: -1 } });
 });

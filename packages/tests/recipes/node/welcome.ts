@@ -5,7 +5,7 @@ import { Pool } from 'pg';
 import { z } from 'zod';
 
 const User = z.object({ id: z.string(), email: z.string() });
-const inbox = createInbox('emails', new Pool(databaseConfig()), { schema: User, strict: true });
+const inbox = createInbox('emails', new Pool(databaseConfig()), { schema: User });
 const agent = { keepAlive: false };
 const ses = new SESv2Client({ maxAttempts: 1, requestHandler: { connectionTimeout: 2000, httpAgent: agent, httpsAgent: agent } });
 

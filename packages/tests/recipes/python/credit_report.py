@@ -12,7 +12,7 @@ class Loan(BaseModel):
     company: str
 
 
-inbox = create_inbox("loans", connect, schema=Loan, strict=True)
+inbox = create_inbox("loans", connect, schema=Loan)
 
 
 @inbox.handler

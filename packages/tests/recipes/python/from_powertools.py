@@ -11,7 +11,7 @@ store = DynamoDBPersistenceLayer(table_name=os.environ["IDEMPOTENCY_TABLE"])
 config = IdempotencyConfig(event_key_jmespath="powertools_json(body).id")
 processor = BatchProcessor(EventType.SQS)
 
-inbox = create_inbox("payments", connect, key="/id", strict=True)
+inbox = create_inbox("payments", connect, key="/id")
 
 
 @inbox.handler

@@ -2,7 +2,7 @@ from lambda_inbox import create_inbox
 from lambda_inbox.connect import connect
 from payments import pay
 
-inbox = create_inbox("payments", connect, key="/id", strict=True)
+inbox = create_inbox("payments", connect, key="/id")
 
 
 @inbox.handler

@@ -14,7 +14,7 @@ class Notice(BaseModel):
     user_ids: set[str]
 
 
-inbox = create_inbox("notices", connect_async, schema=Notice, strict=True)
+inbox = create_inbox("notices", connect_async, schema=Notice)
 
 
 @inbox.handler

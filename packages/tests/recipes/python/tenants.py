@@ -9,7 +9,7 @@ engine = create_engine("postgresql+psycopg://", creator=connect)
 Session = sessionmaker(engine)
 
 
-@create_inbox("bonus", engine, strict=True).handler
+@create_inbox("bonus", engine).handler
 def handler(message, tx):
     tx.execute(text("SELECT set_config('app.tenant', :tenant, true)"), message.body)
     tx.execute(text("UPDATE account SET balance = balance + :amount"), message.body)
@@ -20,7 +20,7 @@ def set_tenant(session, transaction, connection):
     connection.execute(text("SELECT set_config('app.tenant', :tenant, true)"), session.info)
 
 
-@create_inbox("bonus", engine, join=True, strict=True).handler
+@create_inbox("bonus", engine, join=True).handler
 def joined(message):
     with Session(info={"tenant": message.body["tenant"]}) as session:
         session.execute(text("UPDATE account SET balance = balance + :amount"), message.body)

@@ -17,7 +17,7 @@ class User(BaseModel):
     email: str
 
 
-inbox = create_inbox("emails", connect, schema=User, strict=True)
+inbox = create_inbox("emails", connect, schema=User)
 ses = boto3.client("sesv2", config=Config(retries={"total_max_attempts": 1}, connect_timeout=2, read_timeout=5))
 
 

@@ -12,7 +12,7 @@ const { sqlIn, statementsOf, writesOf } = require('../statement');
 /** @import { Run } from '../run.js' */
 
 const REFUSED =
-  'a write was refused, because the handler that started it has failed. If a timer, queue or socket serves several messages, bind its callbacks with AsyncResource.bind';
+  'a write was refused, because the handler that started it has failed. If a timer, queue or socket serves several messages, start it in inbox.outside(), or bind its callbacks with AsyncResource.bind';
 
 const BEGINS = /^(begin|start)\b/i;
 const ENDS = /^(commit|end|abort|rollback(?!.*\bto\b))\b/is;

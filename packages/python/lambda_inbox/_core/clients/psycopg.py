@@ -69,6 +69,7 @@ class PsycopgLink(PlainLink):
         super().__init__(connection, give_back)
         self.had_autocommit, self._is_async = connection.autocommit, is_a(connection, "psycopg", "AsyncConnection")
         self.level = connection.isolation_level and connection.isolation_level.name.replace("_", " ")
+        self.is_read_only = connection.read_only is True
 
     def is_idle(self) -> bool:
         return bool(self._connection.pgconn.transaction_status == pq.TransactionStatus.IDLE)

@@ -59,6 +59,7 @@ class Psycopg2Link(PlainLink):
     def __init__(self, connection: Any, give_back: GiveBack):
         super().__init__(connection, give_back)
         self.had_autocommit, self.level = connection.autocommit, LEVELS.get(connection.isolation_level)
+        self.is_read_only = connection.readonly is True
         self._lock = _locks.setdefault(self._connection, threading.RLock())
 
     def is_idle(self) -> bool:

@@ -10,6 +10,12 @@ FIX = (
     "role USAGE on the schema, SELECT and INSERT on its inbox table and EXECUTE on its functions"
 )
 
+# The errors of int(), float(), fromisoformat() and strptime() go on to quote their input, which often comes from the body.
+QUOTES_INPUT = re.compile(
+    r"(invalid literal for int\(\) with base \d+:|could not convert string to float:|Invalid isoformat string:|unconverted data remains:"
+    r"|time data(?= ['\"])) .*"
+)
+
 
 class BoundaryViolation(Exception):
     """The handler has broken its transaction. That is a bug in it, and the text names the fix."""
@@ -117,6 +123,7 @@ def first_line(error: BaseException) -> str:
     text = re.sub(r"(?i)(original exception was|due to an exception):.*", r"\1 ...", text) if is_sqlalchemy else text
     # The outbox's refusals have this SQLSTATE. They name the fix, and quote no body.
     text = re.sub("""[:"'].*""", "...", text) if quotes and state != "22023" else text
+    text = QUOTES_INPUT.sub(r"\1 ...", text)
     return f"{type(error).__name__}: {text}"
 
 

@@ -65,6 +65,7 @@ class SharedOptions(TypedDict, total=False):
 class Options(SharedOptions, total=False):
     partition_order: bool
     failure_log: bool | None
+    allow_late_locks: bool
 
 
 class DynamoDBOptions(SharedOptions, total=False):

@@ -9,6 +9,7 @@ from ..ground.sql import _literal, _schema, from_hex
 from ..key.key import Key, is_storable
 from ..record.messages import Message
 from ..record.released_keys import FormerKey
+from ..settings import Settings
 
 MILLISECONDS = re.compile(r"[0-9]{1,14}")
 
@@ -16,8 +17,17 @@ MILLISECONDS = re.compile(r"[0-9]{1,14}")
 _repeated_literal = lru_cache(32)(_literal)
 
 
-def claim_message_sql(consumer: str, message: Message, seconds_left: float, wait_ms: int, caller_commits: bool) -> str:
-    """A call that answers with the transaction's id, or with NULL for a duplicate."""
+def claim_message_sql(
+    settings: Settings, message: Message, seconds_left: float, wait_ms: int, *, caller_began: bool, caller_commits: bool = False
+) -> str:
+    """An expression for the transaction's id, or NULL for a duplicate. It also makes the COMMIT check for late locks: see migration 29.
+
+    `caller_began` says that other code has begun the transaction, and so may have taken locks before the snapshot."""
+    claim = _claim_call(settings.consumer, message, seconds_left, wait_ms, caller_commits)
+    return claim if settings.allows_late_locks else f"CASE WHEN {_schema()}.watch_locks({caller_began}) THEN {claim} END"
+
+
+def _claim_call(consumer: str, message: Message, seconds_left: float, wait_ms: int, caller_commits: bool) -> str:
     if message.claim_sql:
         return message.claim_sql(seconds_left, wait_ms)
     assert message.key, "a message without a key is never claimed"

@@ -7,6 +7,7 @@ from typing import NoReturn
 
 from ..clients.base import Client, Link, PlainLink, has_one_connection
 from ..clients.loan import Loan
+from ..clients.watch.pools import unwatch_opened
 from ..clients.watch.run import Run
 from ..ground.driver import _finish
 from ..ground.errors import BoundaryViolation
@@ -34,6 +35,7 @@ def lend_read_only(client: Client, run: Run) -> Loan:
         # As for a set, no savepoint is sent in advance.
         join(client, link, is_set=True)
         assert isinstance(link, PlainLink)
+        unwatch_opened(link.driver())
         await link.script(link.opening(None) + SET_READ_ONLY)
         return await link.lend()
 

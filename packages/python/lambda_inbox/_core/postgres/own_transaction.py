@@ -88,7 +88,8 @@ class Claim:
         invocation, message, left = self._invocation, self._message, self._until - clock.now()
         # The test helper can have the server refuse the COMMIT.
         wait_ms, caller_commits = invocation.settings.claim_wait_ms, not invocation.fails_before_commit
-        return f"SELECT CAST({claim_message_sql(invocation.consumer, message, left, wait_ms, caller_commits)} IS NOT NULL AS text)"
+        claim = claim_message_sql(invocation.settings, message, left, wait_ms, caller_began=True, caller_commits=caller_commits)
+        return f"SELECT CAST({claim} IS NOT NULL AS text)"
 
     def _cancel_query(self) -> None:
         """Works if claim got a cursor of psycopg2, also one that Django or SQLAlchemy has wrapped."""

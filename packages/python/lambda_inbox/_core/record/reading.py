@@ -68,7 +68,8 @@ def reading_of(
         ignored = may_differ_of(may_differ)
     reads_bodies = needs_text or key is not None or bool(unwrap)
     ignores = reads_bodies if handles_s3_test_events is None else not handles_s3_test_events
-    refuses_decoded = reads_bodies or ignores or bool(may_differ) or mismatch == "report"
+    # Two messages can share the key in an attribute, and only their text shows a mismatch.
+    refuses_decoded = reads_bodies or ignores or bool(may_differ) or (bool(attribute) and mismatch == "report")
     return Reading(
         find, attribute, envelopes, ignored, ignores, needs_text=refuses_decoded, hashes_all=needs_text, partition_order=partition_order
     )

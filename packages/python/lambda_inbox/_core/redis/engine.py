@@ -22,6 +22,7 @@ from ..ground.log import Log
 from ..key.expiring import name_of
 from ..key.fingerprint import agrees
 from ..key.key import cause_of_mismatch, idempotency_key
+from ..outcome.returned import raise_if_failure
 from ..record.messages import Message
 from ..record.state import Attempt, hindered
 from ..source.item import Permanent, Record
@@ -92,12 +93,23 @@ def _claim_of(consumer: str, message: Message, claims: dict[str, _Claim]) -> _Cl
 class RedisBatch:
     """Claims the keys of a batch, and then runs and marks one message after the other."""
 
-    def __init__(self, consumer: str, client: Any, messages: list[Message], kept: int, mismatch: str, total: float, in_span: InSpan):
+    def __init__(
+        self,
+        consumer: str,
+        client: Any,
+        messages: list[Message],
+        kept: int,
+        mismatch: str,
+        total: float,
+        in_span: InSpan,
+        *,
+        checks_eviction: bool,
+    ):
         by_name: dict[str, _Claim] = {}
         self._claims = {id(it): claim for it in messages if (claim := _claim_of(consumer, it, by_name))}
         self._messages, self._mismatch, self._ends = messages, mismatch, clock.now() + total
         self._in_span = in_span
-        self._store = Store(client, _call, kept, self._ends)
+        self._store = Store(client, _call, kept, self._ends, checks_eviction)
         self._turns = Turns(total, workers=1, is_patient=is_patient(messages, rolls_back=False))
 
     def run(self, handler: RedisHandler, log: Log) -> str | None:
@@ -153,7 +165,7 @@ class RedisBatch:
             return
         self._turns.has_any_started, began = True, clock.now()
         cleanup = time_to_clean_up(self._ends - began - limit - GRACE)
-        _, claim.error = _call(partial(handler, message.record, claim.idempotency_key), limit, cleanup)
+        _, claim.error = _call(partial(handler, message.record, claim.idempotency_key), limit, cleanup, raise_if_failure)
         if isinstance(claim.error, Stopped):
             self._turns.was_any_stopped, claim.state = True, "abandoned"
             # The handler may use our client too.
@@ -190,8 +202,11 @@ class RedisBatch:
         return claim is not None and claim.state in states and not (self._mismatch == "report" and claim.is_for_another_body(message))
 
 
-def _call(function: Callable[[], Any], seconds: float, cleanup: float = GRACE) -> tuple[Any, BaseException | None]:
-    """Calls the handler or the client, and awaits the result if it can be awaited. The error is `Stopped` if we have stopped it."""
+def _call(
+    function: Callable[[], Any], seconds: float, cleanup: float = GRACE, check: Callable[[Any], None] = lambda _: None
+) -> tuple[Any, BaseException | None]:
+    """Calls the handler or the client, and awaits the result if it can be awaited. The error is `Stopped` if we have stopped it.
+    `check` raises if the result reports a failure."""
     until, result, error, stops = clock.now() + seconds, None, None, list[Stopped]()
 
     async def call() -> Any:
@@ -205,6 +220,7 @@ def _call(function: Callable[[], Any], seconds: float, cleanup: float = GRACE) -
             result = _finish(work)
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the handler returned work that has not run: is an await missing, or does it have a yield?")
+        check(result)
     except BaseException as raised:
         # A person's Ctrl-C, or an exit.
         if type(raised) in (KeyboardInterrupt, SystemExit):

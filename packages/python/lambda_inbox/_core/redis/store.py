@@ -21,6 +21,15 @@ if ARGV[2] ~= '' then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return 'ok'
 """
 
+# Precedes the claims of a process's first batch, so it needs no round trip. A server that does not answer INFO is accepted.
+REFUSE_EVICTION = """local memory = redis.pcall('INFO', 'memory')
+local policy = type(memory) == 'string' and memory:find('maxmemory:[1-9]') and memory:match('maxmemory_policy:(%S+)')
+if policy and policy ~= 'noeviction' then
+  return redis.error_reply('ERR the server evicts keys when its memory is full, so messages could run twice: set maxmemory-policy ' ..
+    'to noeviction, or accept that risk with the option allow_eviction')
+end
+"""
+
 # In seconds: the longest wait for one answer (clients may wait for ever), how long we repeat a mark (a failover takes less), the pause.
 ANSWER, INSIST, PAUSE = 5.0, 30.0, 0.2
 
@@ -33,8 +42,11 @@ class Store:
 
     `call` runs a function of the client for at most some seconds, and returns its result and its error."""
 
-    def __init__(self, client: Any, call: Callable[[Callable[[], Any], float], tuple[Any, Any]], kept: int, ends: float):
+    def __init__(
+        self, client: Any, call: Callable[[Callable[[], Any], float], tuple[Any, Any]], kept: int, ends: float, checks_eviction: bool
+    ):
         self._client, self._call, self._kept, self._ends = client, call, kept, ends
+        self._claim_script = REFUSE_EVICTION + STEP if checks_eviction else STEP
         self._is_cluster = hasattr(client, "get_node_from_key")
         # Why a node has left a step without an answer. A single server has no name.
         self.problems: dict[str | None, str] = {}
@@ -83,8 +95,9 @@ class Store:
         def send() -> Any:
             pipeline, left = self._client.pipeline(transaction=False), max(round(1000 * (self._ends - clock.now())), 1)
             for name, token, value in steps:
+                script, lasts = (self._claim_script, left) if value == token else (STEP, self._kept)
                 # A cluster's pipeline may refuse eval(). As bytes, the name does not depend on the client's encoding.
-                pipeline.execute_command("EVAL", STEP, 1, name.encode(), token, value, left if value == token else self._kept)
+                pipeline.execute_command("EVAL", script, 1, name.encode(), token, value, lasts)
             return pipeline.execute(raise_on_error=False)
 
         (results, error), problem = self._call(send, self._patience()), None

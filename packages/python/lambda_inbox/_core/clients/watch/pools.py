@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import cache, lru_cache, partial, wraps
-from typing import Any
+from typing import Any, TypeVar
 from weakref import WeakKeyDictionary, WeakSet
 
 from ...ground.driver import is_a, unwrapped
@@ -15,11 +15,15 @@ from ...ground.patches import patch_class_of, patch_cursor_factory, patch_pool, 
 from ...ground.statement import sql_of_call
 from .run import current_run, run_on
 
+T = TypeVar("T")
+
 OF_PSYCOPG2 = ("execute", "executemany", "copy_from", "copy_expert")
 OF_ASYNCPG = ("execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "prepare", "copy_to_table", "copy_records_to_table")
 
 # The id() of each connection's pool or engine. The pool itself would keep its connections alive.
 _owners: WeakKeyDictionary[Any, int] = WeakKeyDictionary()
+# The owner of the connections that `connect` has opened.
+_CONNECT = object()
 _pools_in_use: WeakSet[Any] = WeakSet()
 
 
@@ -61,6 +65,18 @@ def watch_connection(given: Any, owner: Any = None) -> None:
         return
     if owner is not None:
         _owners[connection] = id(owner)
+
+
+def watch_opened(connection: T) -> T:
+    """Watches a connection from `connect` for the handlers of every inbox. The application may have opened it before they began."""
+    watch_connection(connection, _CONNECT)
+    return connection
+
+
+def unwatch_opened(connection: Any) -> None:
+    """For a connection that an engine has opened with `connect`, and that the inbox now guards in another way."""
+    if _owners.get(connection) == id(_CONNECT):
+        del _owners[connection]
 
 
 def _wrap_getconn(pool: Any, take: Any) -> Any:
@@ -135,6 +151,8 @@ def _seeing(name: str, method: Any) -> Any:
             connection = unwrapped(getattr(connection, "_lender", connection))
             if connection is run.driver or _owners.get(connection) == id(run.shared):
                 run.see(sql_of_call(self, name, arguments, options), connection)
+            elif _owners.get(connection) == id(_CONNECT):
+                run.see(sql_of_call(self, name, arguments, options), connection, is_second_connection=True)
         # A tracer's wrapper must be bound.
         return method.__get__(self, type(self))(*arguments, **options)
 

@@ -58,7 +58,7 @@ class Parking:
         self.runs_due = False
         if not re.fullmatch(r"[0-9]{1,18}", seconds := _variable("PARK_AFTER_S") or "300"):
             raise ValueError("LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds")
-        self._patience = f"{seconds}, {_switch('OVERTAKE') is not False}"
+        self._patience = f"{seconds}, {bool(_switch('OVERTAKE'))}"
         # The records that run now: those of the event, or the last that were taken.
         self._batch: list[Message] = []
         # Whether an earlier delivery had finished all records of the event.
