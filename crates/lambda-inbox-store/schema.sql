@@ -1748,15 +1748,20 @@ BEGIN
         WITH held AS MATERIALIZED (
             SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
         )
-        SELECT coalesce('a lock on the table ' || relation::regclass::text, 'an advisory lock') INTO late_lock FROM held
-        WHERE mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') AND CASE locktype
-            -- No other session can have changed a temporary table, or one that this transaction has created. The age of
-            -- such a table's row type is zero, or negative if a subtransaction has created it.
+        SELECT CASE WHEN locktype = 'advisory' THEN 'an advisory lock' ELSE coalesce(
+            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock to drop a table') END
+        INTO late_lock FROM held
+        WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND CASE locktype
+            -- No other session can have changed a temporary table, or one that this transaction has created. DDL never updates
+            -- the row of the system column ctid, so its age is zero for a new table, or negative if one of up to a million
+            -- subtransactions has created it. A dropped table has no rows in the catalog, so it counts.
             WHEN 'relation' THEN (
-                SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(t.xmin) NOT BETWEEN -1000000 AND 0
-                FROM pg_class AS c JOIN pg_type AS t ON t.oid = reltype WHERE c.oid = relation)
-            -- At SERIALIZABLE, the server itself detects the outdated read. If the outbox has lost its trigger, publishing
-            -- takes an advisory lock, which we cannot tell from the handler's.
+                SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(a.xmin) NOT BETWEEN -1000000 AND 0
+                FROM pg_class AS c LEFT JOIN pg_attribute AS a ON attrelid = c.oid AND attname = 'ctid' WHERE c.oid = relation
+            ) IS NOT FALSE
+            -- Among SERIALIZABLE transactions, the server itself detects the outdated read. If the outbox has lost its trigger,
+            -- publishing takes an advisory lock, which we cannot tell from the handler's.
             WHEN 'advisory' THEN current_setting('transaction_isolation') = 'repeatable read' AND NOT EXISTS (
                 SELECT FROM held AS written JOIN pg_class AS c ON c.oid = written.relation
                 WHERE written.mode = 'RowExclusiveLock' AND relname = 'outbox'
@@ -1771,8 +1776,8 @@ BEGIN
                 ERRCODE = 'invalid_transaction_state',
                 CONSTRAINT = 'no_late_locks',
                 MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
-                    'outdated rows, and nothing was stored: set the isolation level to READ COMMITTED, or, if no read relies on '
-                    'the lock, as with TRUNCATE, enable the option allow_late_locks (allowLateLocks in Node)',
+                    'outdated rows, and nothing was stored: set the inbox''s option isolation_level to READ COMMITTED, or, if no '
+                    'read relies on the lock, as with TRUNCATE, enable allow_late_locks (isolationLevel and allowLateLocks in Node)',
                     late_lock, upper(current_setting('transaction_isolation')));
         END IF;
     END IF;
@@ -2169,15 +2174,17 @@ AS $function$
     SELECT name FROM present OFFSET 1
 $function$;
 
-CREATE OR REPLACE FUNCTION lambda_inbox.watch_locks(exempts_held_locks boolean)
+CREATE OR REPLACE FUNCTION lambda_inbox.watch_locks(is_callers_transaction boolean)
  RETURNS boolean
  LANGUAGE plpgsql
 AS $function$
+DECLARE
+    level text := current_setting('transaction_isolation');
 BEGIN
-    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+    IF level IN ('repeatable read', 'serializable') THEN
         PERFORM set_config('inbox.earlier_locks', ARRAY(
             SELECT concat_ws('/', relation, classid, objid, objsubid, mode) FROM pg_locks
-            WHERE exempts_held_locks AND pid = pg_backend_pid() AND locktype IN ('relation', 'advisory')
+            WHERE (is_callers_transaction OR level = 'repeatable read') AND pid = pg_backend_pid() AND locktype IN ('relation', 'advisory')
         )::text, true);
     END IF;
     RETURN true;

@@ -247,7 +247,7 @@ async fn a_pooled_role_of_0_1_10_loses_the_settings_that_hide_the_databases() {
     let database = Database::start().await;
     let mut owner = database.owner().await;
     let role = Role::new(CONSUMER).unwrap();
-    for (timeout, expected) in [("30s", 0), ("2s", 2)] {
+    for (timeout, expected) in [("30s", 0), ("2s", 1)] {
         let sql = format!(
             "ALTER ROLE lambda_inbox_consumer SET statement_timeout = '{timeout}'; \
              ALTER ROLE lambda_inbox_consumer SET idle_in_transaction_session_timeout = '30s'; \

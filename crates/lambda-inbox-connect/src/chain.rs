@@ -1,6 +1,7 @@
 //! Formats an error and all its sources on one line.
 
 use sqlx::error::DatabaseError;
+use sqlx::postgres::PgDatabaseError;
 use std::error::Error;
 
 /// Formats an error and its sources on one line. A source is omitted if the line already contains
@@ -56,7 +57,7 @@ fn with_sqlstate(text: &str, server_error: &dyn DatabaseError) -> String {
         return text.to_owned();
     };
     let message = server_error.message();
-    let safe_message = without_value(message, &code);
+    let safe_message = without_value(server_error, &code);
     let readable = format!("{safe_message} (SQLSTATE {code})");
     let printed_by_sqlx = format!("error returned from database: {printed}");
     if text.contains(&printed_by_sqlx) {
@@ -68,13 +69,21 @@ fn with_sqlstate(text: &str, server_error: &dyn DatabaseError) -> String {
     }
 }
 
-/// Cuts the value out of a data exception (SQLSTATE class 22), because Postgres quotes a value that
-/// does not fit its type, and that value often comes from a message's body. The inbox's own SQL
-/// functions raise 22023, and quote no body.
-fn without_value(message: &str, code: &str) -> String {
-    let is_data_exception = code.starts_with("22") && code != "22023";
+/// Returns the server's message without a value that it quotes, because that value often comes from
+/// a message's body.
+fn without_value(server_error: &dyn DatabaseError, code: &str) -> String {
+    let message = server_error.message();
+    let details = server_error.try_downcast_ref::<PgDatabaseError>();
+    let quotes_value = match code {
+        // The inbox's own SQL functions raise this code, and quote no body.
+        "22023" => details.and_then(PgDatabaseError::routine) != Some("exec_stmt_raise"),
+        // A text search query is a value, but a mistake in it is a syntax error.
+        "42601" => message.contains(": \""),
+        // Data exceptions, such as a value that does not fit its type.
+        _ => code.starts_with("22"),
+    };
     match message.split_once([':', '"', '\'', '«', '»']) {
-        Some((start, _)) if is_data_exception => format!("{start}..."),
+        Some((start, _)) if quotes_value => format!("{start}..."),
         _ => message.to_owned(),
     }
 }

@@ -11,23 +11,27 @@ DO $$
 DECLARE
     wanted record;
     present record;
+    settings text[];
     before text;
     needed int;
     given int;
 BEGIN
     -- Two at once would fail on each other's rows of the catalogue.
     PERFORM pg_advisory_xact_lock(hashtextextended('lambda-inbox roles', 0));
-    -- Up to 0.1.10, this script also gave the role these two settings, which hide the database's. It set statement_timeout
-    -- to the same value as the idle timeout.
-    IF current_setting('default_transaction_read_only') = 'off' AND EXISTS (
-        SELECT FROM pg_roles, unnest(rolconfig) AS setting
-        WHERE rolname = 'lambda_inbox_consumer' AND 'default_transaction_read_only=off' = ANY (rolconfig)
-          AND starts_with(setting, 'statement_timeout=')
-          AND 'idle_in_transaction_session_timeout=' || split_part(setting, '=', 2) = ANY (rolconfig)
+    -- Up to 0.1.10, this script also set default_transaction_read_only, and set statement_timeout to the idle timeout. Both hide
+    -- the database's values. If the database is read-only by default now, the role may need its setting, so it stays.
+    SELECT rolconfig INTO settings FROM pg_roles WHERE rolname = 'lambda_inbox_consumer';
+    IF 'default_transaction_read_only=off' = ANY (settings) AND EXISTS (
+        SELECT FROM pg_settings WHERE name = 'default_transaction_read_only' AND setting = 'off'
+            AND source NOT IN ('user', 'database user', 'client', 'session')
     ) THEN
         BEGIN
-            ALTER ROLE "lambda_inbox_consumer" RESET statement_timeout;
             ALTER ROLE "lambda_inbox_consumer" RESET default_transaction_read_only;
+            IF ARRAY(SELECT replace(setting, 'statement_timeout', 'idle_in_transaction_session_timeout')
+                     FROM unnest(settings) AS setting WHERE starts_with(setting, 'statement_timeout=')) && settings
+            THEN
+                ALTER ROLE "lambda_inbox_consumer" RESET statement_timeout;
+            END IF;
         EXCEPTION WHEN insufficient_privilege THEN
             RAISE WARNING 'reset statement_timeout and default_transaction_read_only of lambda_inbox_consumer with ALTER ROLE';
         END;

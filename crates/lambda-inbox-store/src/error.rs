@@ -246,9 +246,9 @@ const INCOMPLETE_TABLE_MESSAGE: &str = "the inbox's table lacks its primary key,
     source mapping, because keys may be missing too, then run the migrations in the database that \
     your handler writes to (the inbox cannot be a foreign or a distributed table)";
 
-const READ_ONLY_MESSAGE: &str = "the server is a standby, or default_transaction_read_only is on; \
-    if the consumer should write despite that default, run ALTER ROLE ... SET \
-    default_transaction_read_only = off";
+const READ_ONLY_MESSAGE: &str = "the server is a standby, or default_transaction_read_only is on, so \
+    messages are retried until it accepts writes; if the consumer should always write despite \
+    that default, run ALTER ROLE ... SET default_transaction_read_only = off";
 
 const UNDECLARED_POOLER_MESSAGE: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
                                  or use Connector::pooled()";
@@ -358,6 +358,9 @@ pub(crate) fn classify(stage: Stage, error: &sqlx::Error) -> ErrorKind {
         (Begin, POOLER_FOUND) => ErrorKind::Connection,
         // One of the inbox's functions is missing.
         (Begin, "42883") => ErrorKind::Setup,
+        // The user's `statement_timeout` is shorter than the wait for another delivery, or too short
+        // for this many keys.
+        (Claim, "57014") => ErrorKind::Busy,
         // ON CONFLICT found no matching constraint, so the table has lost its primary key.
         (Claim, "42P10") => ErrorKind::Setup,
         (Begin | Claim | Statement, "55P03") => ErrorKind::Busy,

@@ -7,7 +7,7 @@ use crate::error::{Stage, StoreError};
 use crate::schema::Profile;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::sql::statements::{Statements, limit_statements_sql};
+use crate::sql::statements::{Statements, cap_statement_timeout_sql};
 use crate::sql::template::PreparedStatement;
 use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgRow;
@@ -39,8 +39,8 @@ pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
 /// [`CLEAN_UP_SQL`], and begins the message's. The reset is committed separately, because rolling
 /// back the message would otherwise undo it.
 ///
-/// BEGIN takes the user's defaults. [The session then becomes read-only](crate::connection), which
-/// must be committed too, and AND CHAIN opens a transaction with the same modes as before.
+/// BEGIN reads the user's defaults. The SET [makes the session read-only](crate::connection). It is
+/// committed so that a handler's ROLLBACK cannot undo it, and AND CHAIN keeps the modes.
 pub(super) fn begin_after_clean_up_sql(level: Option<IsolationLevel>) -> String {
     format!(
         "END; {}; SET default_transaction_read_only = on; END AND CHAIN",
@@ -261,10 +261,10 @@ impl Connection {
     ) -> String {
         let table = self.table();
         let idle_ms = milliseconds(limits.idle);
-        let limit_statements = limit_statements_sql(&table.schema, limits.statement, true);
+        let cap_timeout = cap_statement_timeout_sql(&table.schema, limits.statement, true);
         match table.profile {
             Profile::Direct => format!(
-                "{BEGIN_CLEAN_UP}; {CLEAN_UP_SQL}; {}; {}; {limit_statements}; \
+                "{BEGIN_CLEAN_UP}; {CLEAN_UP_SQL}; {}; {}; {cap_timeout}; \
                  SET LOCAL idle_in_transaction_session_timeout = {idle_ms}",
                 if needs_check {
                     table.check_sql()
@@ -273,19 +273,26 @@ impl Connection {
                 },
                 begin_after_clean_up_sql(level)
             ),
-            Profile::Pooled => [
-                ("lock_timeout", milliseconds(limits.claim_wait)),
-                ("idle_in_transaction_session_timeout", idle_ms),
-                ("client_connection_check_interval", CLIENT_CHECK_INTERVAL_MS),
-                // Postgres accepts 1 for `on`.
-                ("synchronous_commit", 1),
-            ]
-            .into_iter()
-            .filter(|(name, _)| self.shared.role_lacks(name))
-            .fold(
-                format!("{}; {limit_statements}", begin_at_sql(level)),
-                |sql, (name, value)| format!("{sql}; SET LOCAL {name} = {value}"),
-            ),
+            Profile::Pooled => {
+                let mut sql = format!("{}; {cap_timeout}", begin_at_sql(level));
+                if !self.shared.isolation.allows_late_locks {
+                    // Nothing releases the advisory locks that others have left in this session.
+                    let schema = table.schema.quoted();
+                    sql += &format!("; SELECT WHERE NOT {schema}.watch_locks(false)");
+                }
+                for (name, value) in [
+                    ("lock_timeout", milliseconds(limits.claim_wait)),
+                    ("idle_in_transaction_session_timeout", idle_ms),
+                    ("client_connection_check_interval", CLIENT_CHECK_INTERVAL_MS),
+                    // Postgres accepts 1 for `on`.
+                    ("synchronous_commit", 1),
+                ] {
+                    if self.shared.role_lacks(name) {
+                        sql += &format!("; SET LOCAL {name} = {value}");
+                    }
+                }
+                sql
+            }
         }
     }
 }

@@ -18,8 +18,8 @@
 //!    The trigger recognizes a claim by the comment `/*inbox claim*/` in its SQL. This crate's
 //!    `schema.sql` has the trigger and its function, `refuse_other_commits()`.
 //! 2. **The read-only session.** After a handler's ROLLBACK or failed COMMIT, its next writes would
-//!    commit without the key, and be repeated on redelivery. They fail instead, because the session
-//!    is read-only by default. [`crate::connection`] describes the limits of this safeguard.
+//!    commit without the key, and be repeated on redelivery. They fail instead, because the inbox
+//!    has made the session read-only. [`crate::connection`] describes the limits of this safeguard.
 //! 3. **The proof.** A handler may end the transaction and still return `Ok`. The inbox's COMMIT
 //!    would then succeed without storing the key, and SQS would delete a message that had no
 //!    effect. So [`settle`] first checks the transaction's id, and fails the message if it has

@@ -108,7 +108,11 @@ fn select_fingerprints(table: &Table) -> Template {
 
 /// Returns a statement that limits `statement_timeout` to `limit`, for the transaction or else for
 /// the session. It returns no rows.
-pub(crate) fn limit_statements_sql(schema: &Schema, limit: Duration, is_local: bool) -> String {
+pub(crate) fn cap_statement_timeout_sql(
+    schema: &Schema,
+    limit: Duration,
+    is_local: bool,
+) -> String {
     format!(
         "SELECT WHERE NOT {}.limit_statement_time({}, {is_local})",
         schema.quoted(),

@@ -52,10 +52,10 @@ use std::future::Future;
 ///
 /// A handler's writes on `connection` are committed together with the message's key after the
 /// handler has returned `Ok`. The handler cannot end that transaction. Its own COMMIT fails, and
-/// its own ROLLBACK leaves the session read-only. (Behind a pooler, the session stays writable, so
-/// a write after the ROLLBACK commits by itself and is repeated on each delivery.) The inbox also
-/// detects an ignored SQL error and a nested transaction that was left open. Each of these is
-/// logged as a bug and fails the message.
+/// its own ROLLBACK leaves the session read-only. (Behind a pooler, or after the handler's own
+/// `RESET ALL`, the session is writable, so a write after the ROLLBACK commits by itself and is
+/// repeated on each delivery.) The inbox also detects an ignored SQL error and a nested transaction
+/// that was left open. Each of these is logged as a bug and fails the message.
 ///
 /// If a statement is allowed to fail, run it in [`nested`](crate::nested()). Pass
 /// `&mut *connection` to a statement, so that you can use the connection again.

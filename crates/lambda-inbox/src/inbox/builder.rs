@@ -253,6 +253,9 @@ impl InboxBuilder {
     /// At these levels, the claim takes the transaction's snapshot before the handler runs, so a
     /// read after such a lock returns the rows from before it. Enable this if no read relies on the
     /// lock, as with TRUNCATE or DDL. Otherwise choose [`IsolationLevel::ReadCommitted`].
+    ///
+    /// Enabling it also skips the check, which reads `pg_locks` at each commit above READ COMMITTED
+    /// and so takes longer the more locks the server has.
     pub fn allow_late_locks(mut self, allow: bool) -> Self {
         self.isolation.allows_late_locks = allow;
         self

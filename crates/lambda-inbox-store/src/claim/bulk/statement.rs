@@ -17,7 +17,7 @@ use crate::key::{Entry, Status, without_bom};
 use crate::schema::{Profile, Table};
 use crate::sql::milliseconds;
 use crate::sql::sets::{Insert, NOTHING_FRESH, composed_sql};
-use crate::sql::statements::limit_statements_sql;
+use crate::sql::statements::cap_statement_timeout_sql;
 use sqlx::{AssertSqlSafe, Row, SqlSafeStr, SqlStr};
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
@@ -242,7 +242,7 @@ impl Connection {
                WHERE current_setting('synchronous_commit') <> 'remote_apply'; \
              {}; SET log_parameter_max_length_on_error = 0",
             set_level.unwrap_or_default(),
-            limit_statements_sql(&self.table().schema, STATEMENT_TIMEOUT, false)
+            cap_statement_timeout_sql(&self.table().schema, STATEMENT_TIMEOUT, false)
         )
     }
 

@@ -388,6 +388,14 @@ async fn a_value_that_postgres_quotes_is_not_in_the_reason() {
             "int 4111 1111",
             "invalid input syntax for type integer... (SQLSTATE 22P02)",
         ),
+        (
+            "tsquery 4111 1111",
+            "syntax error in tsquery... (SQLSTATE 42601)",
+        ),
+        (
+            "timestamptz 2020-01-01 00:00 Card/No",
+            "time zone ... (SQLSTATE 22023)",
+        ),
         ("int2 41111111", "value ... (SQLSTATE 22003)"),
         (
             "date 4111-41-11",

@@ -68,6 +68,31 @@ async fn a_late_lock_fails_its_message_and_names_both_remedies() {
 }
 
 #[tokio::test]
+async fn a_weak_lock_counts_and_so_does_one_on_a_renamed_or_dropped_table() {
+    let world = World::new().await;
+    let create = "CREATE TABLE batch (id int PRIMARY KEY)";
+    ask(&mut world.admin().await, create).await.unwrap();
+    for (sql, lock) in [
+        ("LOCK batch IN SHARE UPDATE EXCLUSIVE MODE", "table batch"),
+        ("ALTER TABLE batch RENAME TO done", "table done"),
+        ("DROP TABLE batch", "to drop a table"),
+    ] {
+        let inbox = world.inbox().isolation_level(Serializable);
+        let reason = failure(&world, inbox, sql).await.unwrap();
+        assert!(reason.contains(lock), "{reason}");
+    }
+}
+
+/// Behind a pooler, nothing releases such a lock when its message fails.
+#[tokio::test]
+async fn a_lock_that_an_earlier_message_left_in_the_session_is_not_late() {
+    let world = World::new().await;
+    let [_, _, pooled] = inboxes(&world, RepeatableRead);
+    let reason = failure(&world, pooled, "SELECT pg_advisory_lock(3)").await;
+    assert!(reason.unwrap().contains("an advisory lock"));
+}
+
+#[tokio::test]
 async fn a_lock_that_hides_no_change_is_accepted() {
     let world = World::new().await;
     for (level, sql) in [

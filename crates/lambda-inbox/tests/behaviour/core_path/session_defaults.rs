@@ -2,8 +2,8 @@
 
 use crate::streams::parking::items;
 use crate::support::handler_kinds::KINDS;
-use crate::support::{MINUTE, World, ask, invoke};
-use lambda_inbox::Connector;
+use crate::support::{MINUTE, World, ask, invoke, many};
+use lambda_inbox::{Connector, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::source::Source;
 use serde_json::Value;
@@ -71,4 +71,16 @@ async fn a_statement_timeout_is_shortened_but_never_extended() {
             "{default}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_wait_for_another_delivery_that_reaches_the_statement_timeout_is_no_outage() {
+    let world = World::new().await;
+    let _holder = world.hold(&["m-1"]).await;
+    set_default(&world, "statement_timeout = '2s'").await;
+    let inbox = world.inbox().claim_wait(MINUTE / 6).build().unwrap();
+    let service = inbox.text_handler(crate::support::store_effect);
+    let answer = invoke(&service, 5 * MINUTE, many(["m-1", "m-2"])).await;
+    assert_eq!(answer, Ok(vec!["m-1".to_owned()]));
+    assert_eq!(world.outcomes(), [Outcome::Busy, Outcome::Processed]);
 }

@@ -1,7 +1,7 @@
 //! Only a record that has failed by itself is parked, and records that run again keep their order.
 
 use super::due_records::with_due;
-use super::parking::{BOOKING, booked, items, rows, run_again, sql, statuses, world};
+use super::parking::{BOOKING, booked, items, rows, sql, statuses, world};
 use crate::support::MINUTE;
 use crate::support::clock::{OnAStillClock, take};
 use lambda_inbox::key::KeyStrategy;
