@@ -79,7 +79,9 @@ class Conflicts:
 
     @row("isolation level")
     def test_a_serialization_failure_in_the_handler_runs_the_message_again(self, function):
-        self.runs_again(function, message("runs", "hall", sql=[GATE, FIRST]), FIRST, options={"isolationLevel": "repeatable read"})
+        # The gate is an advisory lock.
+        options = {"isolationLevel": "repeatable read", "allowLateLocks": True}
+        self.runs_again(function, message("runs", "hall", sql=[GATE, FIRST]), FIRST, options=options)
         self.assertEqual(function.column("SELECT balance FROM account ORDER BY id"), [2, 0])
 
     @row("isolation level")

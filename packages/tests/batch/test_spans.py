@@ -131,7 +131,8 @@ class Spans(unittest.TestCase):
     @in_each("inbox")
     def test_a_failed_invocation_on_kafka_has_its_spans_and_none_quotes_a_parked_record(self):
         poison = {"value": encode(SECRET), "headers": [{"traceparent": list(PRODUCER.encode())}]}
-        self.assertIn("are not done", self.invoke(kafka(poison, {"value": encode('{"fails": "no"}')}))["error"])
+        failing = {"value": encode('{"fails": "no"}'), "partition": 3}
+        self.assertIn("are not done", self.invoke(kafka(poison, failing))["error"])
         seen = [(it["name"], it["attributes"]["messaging.system"], it["links"]) for it in self.having("faas.trigger")]
         self.assertEqual(seen, [("process orders", "kafka", links) for links in ([PRODUCER], [], [])])
 

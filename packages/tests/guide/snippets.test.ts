@@ -143,7 +143,7 @@ test('a table follows a topic', async () => {
 
   const [one, two] = ['\x01'.padStart(8, '\0'), '\x02'.padStart(8, '\0')];
   const events = [kafkaEvent(0, one, { name: 'tea' }), kafkaEvent(1, two, { name: 'jam' }), kafkaEvent(2, one), kafkaEvent(3, 'short')];
-  expect(await outcomes(handler, ...events)).toEqual(['processed', 'processed', 'processed', 'parked']);
+  expect(await outcomes(handler, ...events)).toEqual(['processed', 'processed', 'processed', 'poison']);
   expect(await database.query('TABLE product')).toEqual([{ id: '2', name: 'jam' }]);
 });
 

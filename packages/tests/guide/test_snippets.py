@@ -163,7 +163,7 @@ def test_a_table_follows_a_topic(database):
 
     one, two = (id.to_bytes(8, "big") for id in (1, 2))
     events = [kafka_event(0, one, {"name": "tea"}), kafka_event(1, two, {"name": "jam"}), kafka_event(2, one), kafka_event(3, b"short")]
-    assert outcomes(handler, *events) == ["processed", "processed", "processed", "parked"]
+    assert outcomes(handler, *events) == ["processed", "processed", "processed", "poison"]
     assert database.query("TABLE product") == [{"id": 2, "name": "jam"}]
 
 

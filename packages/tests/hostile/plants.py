@@ -46,6 +46,7 @@ class ParksAll(Plant):
     def before(self, store, history, batch, faults):
         if store.case.releases and not history.invocations:
             rule = store.database.one("SELECT pg_get_functiondef('lambda_inbox.judge_record'::regproc)")
+            rule = rule.replace("may_overtake := may_overtake OR it.lane = 0;", "may_overtake := true;")
             store.sql(rule.replace("handful CONSTANT integer := 5;", "handful CONSTANT integer := 5000;"))
         return batch, faults
 

@@ -103,7 +103,7 @@ test('a handler for a whole event fails with the fix', async () => {
   const [reads] = await run((event) => event.Records.forEach(book));
   const [returns] = await run(({ id }) => ({ batchItemFailures: [{ itemIdentifier: id }] }));
   assert.match(reads.reason, /takes \(message, tx\)/);
-  assert.deepEqual([returns.isRetried, /throw an error instead/.test(returns.reason)], [true, true]);
+  assert.deepEqual([returns.isRetried, /throw an error to fail/.test(returns.reason)], [true, true]);
 });
 
 test('a generator is refused', () => {

@@ -20,7 +20,7 @@ class Blame(SideBySide):
             with suppress(AssertionError):
                 function.invoke(event)
                 break
-        self.assertEqual(statuses(function), ["parked"])
+        self.assertEqual(statuses(function), ["stored"])
         self.assertEqual(function.report({"messageId": "kills"})["outcome"], "failed")
 
     @for_each

@@ -15,6 +15,7 @@ STATUS = "SELECT concat(status, ' ', failures) FROM lambda_inbox.inbox_parked"
 LEVEL = "current_setting('transaction_isolation')"
 STRICT = "default_transaction_isolation = serializable"
 FAILING = kinesis(("a1", "a", '{"does": "fails"}'))
+PARKS_AT_ONCE = {"LAMBDA_INBOX_PARK_AFTER_S": "0", "LAMBDA_INBOX_OVERTAKE": "on"}
 
 
 def strict_pooler(test, database):
@@ -57,7 +58,7 @@ class CreateInbox(SideBySide):
     def test_a_record_is_parked_with_each_client(self, like):
         database = self.new_database()
         database.connection.execute(f"ALTER DATABASE {database.name} SET {STRICT}")
-        function = self.start(like, database, LAMBDA_INBOX_PARK_AFTER_S="0")
+        function = self.start(like, database, **PARKS_AT_ONCE)
         assert_parked_despite_a_rival(self, database, partial(function.invoke, FAILING))
 
     @for_each(only=lambda function: function.client in ("pg", "psycopg"))
@@ -67,7 +68,7 @@ class CreateInbox(SideBySide):
             database.connection.execute(f"ALTER TABLE lambda_inbox.{table} ADD CHECK ({LEVEL} = 'read committed')")
         database.connection.execute(f"ALTER TABLE effect ADD CHECK ({LEVEL} = 'serializable')")
         pooler = strict_pooler(self, database)
-        function = self.start(like, database, LAMBDA_INBOX_PARK_AFTER_S="0", LAMBDA_INBOX_FAILURE_LOG="on", AWS_LAMBDA_FUNCTION_NAME="ship")
+        function = self.start(like, database, **PARKS_AT_ONCE, LAMBDA_INBOX_FAILURE_LOG="on", AWS_LAMBDA_FUNCTION_NAME="ship")
         assert_parked_despite_a_rival(self, database, partial(function.invoke, FAILING, url=pooler.url))
         self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox_failure WHERE error LIKE '%declined%'"), 3)
         self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox_reader"), 1)

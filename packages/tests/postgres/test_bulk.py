@@ -184,6 +184,7 @@ class Rules(Bulk):
 
     @for_each
     def test_a_stream_parks_its_poison_and_keeps_each_order(self, function):
+        function = self.start(function, LAMBDA_INBOX_OVERTAKE="on")
         event = stream(("a", None), ("b", "is named"), ("c", None), ("a", None), ("b", None), ("c", None))
         self.assertEqual(function.invoke(event, form="bulk", consumer="parks"), {"batchItemFailures": []}, function.logged())
         self.assertEqual(calls(function), [[0, 1, 2], [0, 2], [3, 5], [4]])

@@ -11,6 +11,7 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Literal
 
 import lambda_inbox
@@ -104,10 +105,12 @@ class Handler:
             return
         thread = ThreadPoolExecutor(1)
         thread.submit(int).result()
-        writers.append(lambda: thread.submit(self.client.write, self.tx, "late").result(1))
+        # If the job belonged to the handler that wakes it, its refusal would fail that handler's message.
+        submit = partial(contextvars.Context().run, thread.submit)
+        writers.append(lambda: submit(self.client.write, self.tx, "late").result(1))
         if hasattr(self.tx, "cursor"):
             cursor = self.tx.cursor()
-            writers.append(lambda: thread.submit(cursor.execute, "INSERT INTO effect VALUES ('late, by a cursor')").result(1))
+            writers.append(lambda: submit(cursor.execute, "INSERT INTO effect VALUES ('late, by a cursor')").result(1))
 
     async def leaves_a_writer_and_fails(self):
         await self.leaves_a_writer()

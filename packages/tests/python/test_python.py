@@ -133,7 +133,7 @@ class ShortForm(Case):
 
         (outcome, reason, is_stored), other = self.deliver(function, 1, 0)
         self.assertEqual((outcome, is_stored, other), ("failed", False, BOOKED))
-        self.assertIn("raise an error instead", reason)
+        self.assertIn("raise an error to fail", reason)
 
     def test_a_session_cannot_end_its_transaction(self):
         def swallows_a_flush(tx):

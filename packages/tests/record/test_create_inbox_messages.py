@@ -63,7 +63,7 @@ class Messages(SideBySide):
 
     @for_each
     def test_a_record_of_a_stream_holds_up_its_group_until_it_is_parked(self, function):
-        hasty = self.start(function, LAMBDA_INBOX_PARK_AFTER_S="0")
+        hasty = self.start(function, LAMBDA_INBOX_PARK_AFTER_S="0", LAMBDA_INBOX_OVERTAKE="on")
         event = kinesis(("a1", "a", "{}"), ("a2", "a", '{"does": "fails"}'), ("b1", "b", "no JSON"), ("b2", "b", "{}"), ("a3", "a", "{}"))
         parked = "SELECT message_id, failures FROM lambda_inbox.inbox_parked WHERE status = 'parked' ORDER BY 1"
         for _ in range(2):
