@@ -211,10 +211,10 @@ class EachClient(SideBySide):
 
     # Django has one connection, so its `db` is the transaction.
     @for_each(only=lambda function: function.client != "django")
-    def test_a_write_through_db_is_named_in_one_warning(self, function):
+    def test_without_strict_a_write_through_db_is_named_in_one_warning(self, function):
         batch = [message("writes through db") for _ in range(3)]
         for _ in range(2):
-            self.assert_back(function, batch, [], consumer="careless")
+            self.assert_back(function, batch, [], consumer="careless", options={"strict": False})
         self.assert_booked(function, *batch)
         self.assertEqual(["tx" in warning["message"] for warning in function.warnings()], [True], function.logged())
 

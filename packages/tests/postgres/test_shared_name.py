@@ -73,9 +73,9 @@ class SharedName(unittest.TestCase):
 
 
 class Checks(SideBySide):
-    def deploy(self, like, *names):
+    def deploy(self, like, *names, **variables):
         database = self.new_database()
-        return [self.start(like, database, AWS_LAMBDA_FUNCTION_NAME=name) for name in names]
+        return [self.start(like, database, AWS_LAMBDA_FUNCTION_NAME=name, **variables) for name in names]
 
     @for_each
     def test_two_functions_on_one_stream_warn_but_not_a_replacement_that_reads_it_again(self, like):
@@ -132,7 +132,7 @@ class Checks(SideBySide):
 
     @for_each
     def test_it_writes_the_gauges_of_a_prune_that_has_stopped_under_the_prunes_name(self, like):
-        first, *later = self.deploy(like, "f", "f", "f")
+        first, *later = self.deploy(like, "f", "f", "f", LAMBDA_INBOX_OVERTAKE="on")
         first.invoke(kafka({"value": "bm8gSlNPTg=="}))
         first.sql("SELECT lambda_inbox.prune('{payments}', '28 days', '7 days'), lambda_inbox.check_prune('{payments}', 'hourly')")
         first.sql("SELECT lambda_inbox.publish('arn:aws:sqs:eu-west-1:111122223333:next', 'unsent')")

@@ -60,7 +60,7 @@ class Services(unittest.TestCase):
                 used = {feature for program in PROGRAMS if program.language == language for feature in program.features}
                 self.assertEqual(used, set(FEATURES))
 
-    def test_without_join_programs_are_wrong_but_only_after_a_fault(self):
+    def test_without_join_and_strict_programs_are_wrong_but_only_after_a_fault(self):
         verdicts = play_all((it for it in PROGRAMS if it.client in ("pg", "psycopg2")), "unjoined")
         found = {(it.program.language, it.cause) for it in verdicts}
         self.assertLessEqual({(language, "a failed message has stored rows") for language in CLIENTS}, found)

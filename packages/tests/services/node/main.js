@@ -37,7 +37,7 @@ function inInbox(db, serve) {
     if (outcome) reasons[message_id] = reason ?? outcome;
   };
   const logger = { debug: note, info: note, warn: note, error: note };
-  const inbox = require('lambda-inbox').createInbox('services', db, { join: mode === 'joined', logger });
+  const inbox = require('lambda-inbox').createInbox('services', db, { join: mode === 'joined', strict: mode === 'joined', logger });
   const handler = inbox.handler((message) => serve([message.body]));
   const bulkHandler = inbox.bulkHandler((messages) => serve(messages.map((it) => it.body)));
   return async ({ event, bulk }) => {

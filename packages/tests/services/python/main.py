@@ -57,7 +57,7 @@ def in_inbox():
             reasons[extra["message_id"]] = extra.get("reason", extra["outcome"])
 
     logger = SimpleNamespace(debug=note, info=note, warning=note, error=note)
-    inbox = create_inbox("services", client.db, join=mode == "joined", logger=logger)
+    inbox = create_inbox("services", client.db, join=mode == "joined", strict=mode == "joined", logger=logger)
     handler = inbox.handler(lambda message, tx: serve([message.body], tx))
     bulk_handler = inbox.bulk_handler(lambda messages, tx: serve([it.body for it in messages], tx))
 
