@@ -21,10 +21,12 @@ for (const [name, form] of Object.entries(FORMS)) {
 
   test(`${name}: a failure in between shows the write outside of the transaction`, async () => {
     const counts = [];
+    // The inbox cannot see this client.
+    const other = new (require('pg').Pool)({ connectionString: shop.database.url, maxUses: 1 });
     const careless = form(async (body, tx, record) => {
       counts.push(record.attributes.ApproximateReceiveCount);
       await book({ id: 'inside' }, tx);
-      await book({ id: 'outside' }, shop.pool);
+      await book({ id: 'outside' }, other);
     });
     const results = await deliverWithFailure(careless, sqsEvent({}));
     assert.deepEqual(outcomes(results), ['failed, retried', 'processed']);
@@ -76,7 +78,7 @@ test('a wrapper that loses the response or the context is named', async () => {
 test('a function on another database is refused before its handler runs', async (t) => {
   const pool = new (require('pg').Pool)({ connectionString: shop.database.url.replace(/lambda_inbox_test_\w+/, 'postgres') });
   t.after(() => pool.end());
-  await assert.rejects(deliver(createInbox('early', pool).handler(assert.fail), sqsEvent({})), /import it after createDatabase/);
+  await assert.rejects(deliver(createInbox('early', pool).handler(() => assert.fail()), sqsEvent({})), /import it after createDatabase/);
 });
 
 test('a dropped database is gone, and DATABASE_URL is as before', async () => {

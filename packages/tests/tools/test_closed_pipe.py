@@ -77,7 +77,7 @@ finally:
 """
         ran = self.run_with_closed([], [sys.executable, "-c", program, "--version"])
         self.assertEqual(ran.returncode, 0)
-        self.assertIn("0.1.", ran.stdout)
+        self.assertIn("lambda-inbox ", ran.stdout)
 
     def test_an_error_keeps_its_exit_code(self) -> None:
         for name, program in PACKAGES.items():

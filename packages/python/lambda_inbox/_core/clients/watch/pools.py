@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from ...ground.driver import is_a, unwrapped
 from ...ground.patches import patch_class_of, patch_cursor_factory, patch_pool, patch_psycopg2_extras
 from ...ground.statement import sql_of_call
+from ..drivers import is_connection
 from .run import current_run, run_on
 
 T = TypeVar("T")
@@ -151,7 +152,8 @@ def _seeing(name: str, method: Any) -> Any:
             connection = unwrapped(getattr(connection, "_lender", connection))
             if connection is run.driver or _owners.get(connection) == id(run.shared):
                 run.see(sql_of_call(self, name, arguments, options), connection)
-            elif _owners.get(connection) == id(_CONNECT):
+            # An adapter's `tx` may hide its connection, which could be this one.
+            elif _owners.get(connection) == id(_CONNECT) and is_connection(run.driver):
                 run.see(sql_of_call(self, name, arguments, options), connection, is_second_connection=True)
         # A tracer's wrapper must be bound.
         return method.__get__(self, type(self))(*arguments, **options)
