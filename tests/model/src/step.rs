@@ -162,6 +162,6 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::RelayWithoutReply, Code("lambda-inbox/src/outbox/send.rs", "send")),
     (Step::Mark, Code("lambda-inbox-store/src/outbox/note.rs", "note")),
     (Step::Unlock, Code("lambda-inbox-store/src/outbox/note.rs", "note")),
-    (Step::Park, Code("lambda-inbox/src/outbox/relay.rs", "status_after_attempt")),
+    (Step::Park, Code("lambda-inbox-store/src/outbox/note.rs", "note")),
     (Step::Unpark, Code("lambda-inbox-store/src/outbox/decide.rs", "decide")),
 ];

@@ -2,7 +2,7 @@
 
 use super::missing_settings::missing_settings;
 use super::types::preload_types;
-use super::{Connection, Session, Shared, Store};
+use super::{Connection, Session, Shared};
 use crate::error::{Stage, StoreError};
 use lambda_inbox_connect::Pooler;
 use std::fmt;
@@ -31,12 +31,6 @@ impl fmt::Debug for Slot {
 }
 
 impl Slot {
-    /// Returns the store that this slot belongs to.
-    pub fn store(&self) -> Store {
-        let shared = Arc::clone(&self.shared);
-        Store { shared }
-    }
-
     /// Returns an idle connection, or opens a new one if there is none.
     ///
     /// An idle connection may have died. If its first statement fails and [`Connection::is_reused`]

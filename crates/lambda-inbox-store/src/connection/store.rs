@@ -1,25 +1,18 @@
 //! The [`Store`], which limits the number of connections and keeps the idle ones.
 
 use super::insert_strategy::InsertStrategy;
-use super::missing_settings::MissingSettings;
 use super::pooler::Route;
 use super::slot::CONNECT_TIMEOUT;
-use super::{Isolation, Session, Slot};
+use super::{Isolation, Shared, Slot};
 use crate::error::{Stage, StoreError};
 use crate::schema::{Schema, Table};
 use lambda_inbox_connect::Connector;
 use sqlx::PgConnection;
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
-
-/// An idle connection is replaced once it is this old, as in sqlx's pool. sqlx caches types for the
-/// life of a connection, so the cache goes stale if a migration replaces a type. We cannot wait for
-/// a query to fail and reconnect then, because a handler may hide the error.
-const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The inbox in one database: its table, and the connections to it.
 ///
@@ -27,23 +20,6 @@ const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30 * 60);
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
-}
-
-/// The state that a [`Store`] shares with its clones, slots and connections.
-pub(crate) struct Shared {
-    pub(super) route: Route,
-    schema: Schema,
-    pub(crate) isolation: Isolation,
-    pub(crate) insert_strategy: InsertStrategy,
-    /// One permit for each connection that may be in use.
-    slots: Arc<Semaphore>,
-    /// The connections that are waiting to be reused, with the most recently used last.
-    idle: Mutex<Vec<Session>>,
-    /// The connection that records [calls](crate::calls). It does not need a slot.
-    pub(crate) spare: tokio::sync::Mutex<Option<PgConnection>>,
-    /// The settings that the database role needs behind a pooler but lacks. They are looked up
-    /// once.
-    pub(super) missing_settings: OnceLock<MissingSettings>,
 }
 
 impl Store {
@@ -185,35 +161,10 @@ impl fmt::Debug for Store {
     }
 }
 
-impl Shared {
-    /// Removes and returns the most recently used idle connection. First closes those that are too
-    /// old, or were opened before a pooler was detected.
-    pub(super) fn pop_idle(&self) -> Option<Session> {
-        let pooler = self.route.pooler();
-        let mut idle = self.lock_idle();
-        idle.retain(|session| {
-            session.pooler == pooler && session.opened_at.elapsed() < CONNECTION_AGE_MAX
-        });
-        idle.pop()
-    }
-
-    /// Returns whether the role lacks this setting, which it needs behind a pooler.
-    pub(crate) fn role_lacks(&self, name: &str) -> bool {
-        self.missing_settings
-            .get()
-            .is_some_and(|missing| missing.contains(&name))
-    }
-
-    pub(super) fn lock_idle(&self) -> MutexGuard<'_, Vec<Session>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Closes the least recently used idle connection if necessary, so that a new connection does
-    /// not raise the total above the limit.
-    pub(super) fn close_idle_if_at_limit(&self) {
-        let mut idle = self.lock_idle();
-        if idle.len() > self.slots.available_permits() {
-            idle.remove(0);
-        }
+impl Slot {
+    /// Returns the store that this slot belongs to.
+    pub fn store(&self) -> Store {
+        let shared = Arc::clone(&self.shared);
+        Store { shared }
     }
 }
