@@ -7,7 +7,7 @@ from support.events import kinesis
 QUEUE = "arn:aws:sqs:eu-west-1:123456789012:receipts.fifo"
 TABLE_LOCK = "LOCK deferred IN SHARE MODE"
 ADVISORY_LOCK = "SELECT CAST(pg_advisory_xact_lock(41) AS text)"
-REMEDIES = "READ COMMITTED.*allow_late_locks"
+REMEDIES = "allow_late_locks.*READ COMMITTED"
 
 
 def runs(*sql):
@@ -72,6 +72,7 @@ class EveryForm(WithDefaults):
         for form in "short", "bulk", "released":
             for event in {"Records": [message()]}, kinesis((form, "a", "no JSON")):
                 self.assertNotEqual(function.invoke(event, form=form, options={"failureLog": True}), {"batchItemFailures": []})
+        self.assertIn("SET default_transaction_read_only = off", str(function.invoke({"Records": [message()]})) + function.logged())
         for table in "effect", "lambda_inbox.inbox", "lambda_inbox.inbox_parked", "lambda_inbox.inbox_failure":
             self.assertEqual(function.database.one(f"SELECT count(*) FROM {table}"), 0, table)
 
@@ -82,3 +83,12 @@ class EveryForm(WithDefaults):
         for form in "short", "bulk", "released":
             self.assert_back(function, [message("runs", sql=[show], after=show)], [], form=form, seconds=120)
         self.assertEqual(function.database.one("SELECT count(*) FROM effect WHERE id = '7s'"), 3)
+
+    @for_each
+    def test_an_invalid_parameter_stays_out_of_the_log(self, function):
+        zone = runs("SELECT now() AT TIME ZONE reverse('selsaem')")
+        search = runs("SELECT to_tsquery(reverse('hsar selsaem'))")
+        self.assert_back(function, [zone, search], [zone, search])
+        self.assertIn("time zone", function.report(zone)["reason"])
+        self.assertIn("syntax error in tsquery", function.report(search)["reason"])
+        self.assertNotIn("measles", function.logged())

@@ -146,11 +146,21 @@ function messageOf(error) {
 }
 
 /**
- * Postgres quotes a value that does not fit its type. The outbox's refusals have the SQLSTATE 22023, and quote no body.
+ * Postgres also quotes an invalid parameter, such as a time zone or a text search query. The outbox's refusals have the same
+ * SQLSTATE 22023, but come from RAISE, and quote no body.
+ * @type {(error: unknown, text: string) => boolean}
+ */
+function quotesParameter(error, text) {
+  if (hasState(error, /^42601$/)) return text.includes(': "');
+  return hasState(error, /^22023$/) && chain(error).some((link) => link.routine && link.routine !== 'exec_stmt_raise');
+}
+
+/**
+ * Postgres quotes a value that does not fit its type.
  * @type {(error: unknown, text: string) => string}
  */
 function withoutValue(error, text) {
-  if (!hasState(error, /^22(?!023)...$/)) return text;
+  if (!hasState(error, /^22(?!023)...$/) && !quotesParameter(error, text)) return text;
   // Knex puts its statement first.
   return text.replace(/^\s*(select|insert|update|delete|with)\b.*? - /is, '').replace(/[:"'].*/s, '...');
 }

@@ -142,7 +142,7 @@ function ifHandlerCommits({ state }, attempt) {
 const isHopeless = ({ error, claimError }) => Boolean(error) && (unlisted(error) instanceof Permanent || isUnstorable(claimError));
 
 /** @param {Attempt} attempt */
-const isBusy = ({ error, claimError }) => Boolean(error) && hasState(claimError, /^55P03$/);
+const isBusy = ({ error, claimError }) => Boolean(error) && hasState(claimError, /^(55P03|57014)$/);
 
 /** @type {(attempt: Attempt) => Verdict} */
 const poison = ({ error }) => ({ outcome: 'poison', reason: reason(error, 0).replace(/^Permanent: /, '') });

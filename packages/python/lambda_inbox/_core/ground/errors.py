@@ -80,9 +80,8 @@ def is_unstorable(error: BaseException | None) -> bool:
 
 
 def is_lock_timeout(error: BaseException | None) -> bool:
-    """For psycopg and psycopg2. NOWAIT has the same SQLSTATE, but only a timeout is raised by the server's handler for interrupts."""
-    routines = (getattr(getattr(it, "diag", None), "source_function", None) for it in _chain(error))
-    return sqlstate(error) == "55P03" and "ProcessInterrupts" in routines
+    """NOWAIT has the same SQLSTATE, but only a timeout is raised by the server's handler for interrupts."""
+    return sqlstate(error) == "55P03" and _routine(error) == "ProcessInterrupts"
 
 
 def could_not_connect(error: BaseException | None) -> bool:
@@ -121,8 +120,10 @@ def first_line(error: BaseException) -> str:
     text = re.split(r"(?:\\n| )(?:DETAIL: |\[SQL: |\[parameters: )", (text.splitlines() or [""])[0])[0]
     # After a failed flush, SQLAlchemy repeats the first error.
     text = re.sub(r"(?i)(original exception was|due to an exception):.*", r"\1 ...", text) if is_sqlalchemy else text
-    # The outbox's refusals have this SQLSTATE. They name the fix, and quote no body.
-    text = re.sub("""[:"'].*""", "...", text) if quotes and state != "22023" else text
+    # The outbox's refusals come from RAISE. They name the fix, and quote no body.
+    is_refusal = state == "22023" and _routine(error) in ("", "exec_stmt_raise")
+    is_bad_search_query = state == "42601" and ': "' in text
+    text = re.sub("""[:"'].*""", "...", text) if (quotes and not is_refusal) or is_bad_search_query else text
     text = QUOTES_INPUT.sub(r"\1 ...", text)
     return f"{type(error).__name__}: {text}"
 
@@ -148,6 +149,15 @@ def _headline(validation_error: Any) -> str:
     """The first line of pydantic's message. The whole message has three more lines for each invalid field, and can be huge."""
     count = validation_error.error_count()
     return f"{count} validation error{'' if count == 1 else 's'} for {validation_error.title}"
+
+
+def _routine(error: BaseException | None) -> str:
+    """The function in the server's source code that has raised the error."""
+    names = (
+        getattr(getattr(it, "diag", None), "source_function", None) or getattr(it, "server_source_function", None) or _fields(it).get("R")
+        for it in _chain(error)
+    )
+    return str(next(filter(None, names), ""))
 
 
 def _fields(error: BaseException) -> dict[str, str]:

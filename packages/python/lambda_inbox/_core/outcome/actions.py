@@ -25,6 +25,9 @@ STALE_STATEMENT = (*STALE_TYPE, "26000", "22000", "22003", "22007", "22008", "22
 # One of our statements may lack a privilege only because a handler's SET ROLE has stayed in effect.
 LEFTOVER_ROLE = "42501"
 
+# A short statement_timeout can end the wait for another delivery before the claim's lock_timeout does.
+BUSY_STATES = ("55P03", "57014")
+
 # No such schema, table, column or function; no right; no primary key.
 NOT_SET_UP = ("3F000", "42P01", "42703", "42883", "42501", "42P10")
 
@@ -35,6 +38,8 @@ def action_of(stage: Stage, error: BaseException) -> Action:
         return "again"
     if stage != "claim":
         return "fail"
+    if state in BUSY_STATES:
+        return "busy"
     if not state or state.startswith(UNFIT):
         return "reconnect"
-    return "outage" if state in NOT_SET_UP else "busy" if state == "55P03" else "fail"
+    return "outage" if state in NOT_SET_UP else "fail"

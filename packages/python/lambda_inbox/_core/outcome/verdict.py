@@ -8,6 +8,7 @@ from ..ground.errors import BoundaryViolation, Duplicate, first_line, is_disconn
 from ..record.messages import Message
 from ..record.state import Attempt, Obstacle
 from ..source.item import Permanent
+from .actions import BUSY_STATES
 from .outcomes import Judged, Outcome, Verdict
 
 # What an attempt means depends on who sends the COMMIT.
@@ -144,7 +145,7 @@ def is_hopeless(message: Message) -> bool:
 
 
 def is_busy(attempt: Attempt) -> bool:
-    return attempt.error is not None and sqlstate(attempt.claim_error) == "55P03"
+    return attempt.error is not None and sqlstate(attempt.claim_error) in BUSY_STATES
 
 
 def why_behind(message: Message) -> str:
