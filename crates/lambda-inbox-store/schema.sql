@@ -1749,7 +1749,8 @@ BEGIN
             SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
         )
         SELECT CASE WHEN locktype = 'advisory' THEN 'an advisory lock' ELSE coalesce(
-            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock to drop a table') END
+            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock on a table that it has dropped or rewritten')
+        END
         INTO late_lock FROM held
         WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
             AND CASE locktype
@@ -1776,8 +1777,9 @@ BEGIN
                 ERRCODE = 'invalid_transaction_state',
                 CONSTRAINT = 'no_late_locks',
                 MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
-                    'outdated rows, and nothing was stored: set the inbox''s option isolation_level to READ COMMITTED, or, if no '
-                    'read relies on the lock, as with TRUNCATE, enable allow_late_locks (isolationLevel and allowLateLocks in Node)',
+                    'outdated rows, and nothing was stored: if no read relies on the lock, as with TRUNCATE, enable the option '
+                    'allow_late_locks. If locks or FOR UPDATE cover every row that the handler reads and then updates, choose READ COMMITTED '
+                    'instead, with the option isolation_level or in your own BEGIN. In Node, these are allowLateLocks and isolationLevel',
                     late_lock, upper(current_setting('transaction_isolation')));
         END IF;
     END IF;

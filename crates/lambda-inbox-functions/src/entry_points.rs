@@ -52,7 +52,7 @@ pub async fn run_migrate(sql: &'static str) -> Result<(), Error> {
 ///
 /// `LAMBDA_INBOX_PRUNE_CONSUMERS` must list the consumers to prune, or be `*` for all of them.
 ///
-/// If that variable names consumers, or `LAMBDA_INBOX_PUBLISH_TO` is set, the function also sends
+/// If it lists names rather than `*`, or `LAMBDA_INBOX_PUBLISH_TO` is set, the function also sends
 /// the outbox messages for the destinations in `LAMBDA_INBOX_PUBLISH_TO`, and writes the outbox's
 /// metrics. The event `{"relay": {}}` sends without pruning. Sending requires the `sqs` feature.
 ///

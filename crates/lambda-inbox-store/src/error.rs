@@ -248,7 +248,7 @@ const INCOMPLETE_TABLE_MESSAGE: &str = "the inbox's table lacks its primary key,
 
 const READ_ONLY_MESSAGE: &str = "the server is a standby, or default_transaction_read_only is on, so \
     messages are retried until it accepts writes; if the consumer should always write despite \
-    that default, run ALTER ROLE ... SET default_transaction_read_only = off";
+    that default, run ALTER ROLE ... IN DATABASE ... SET default_transaction_read_only = off";
 
 const UNDECLARED_POOLER_MESSAGE: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
                                  or use Connector::pooled()";

@@ -4332,8 +4332,9 @@ IF true THEN EXECUTE $file______________________________________________________
 -- This file is complete SQL for the default schema. For another schema the migrator replaces the
 -- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
 
--- Enables the late-lock check for this transaction, and returns true. Locks that the session holds now are not late. It can have
--- such locks if the caller has begun the transaction, or if an earlier user of the session has left an advisory lock behind.
+-- Enables the late-lock check for this transaction, and returns true. It records the locks that the session already holds, so that
+-- the check ignores them. There can be such locks if the caller has begun the transaction, or if an earlier user of the session has
+-- left an advisory lock behind.
 CREATE OR REPLACE FUNCTION "lambda_inbox".watch_locks(is_callers_transaction boolean) RETURNS boolean
 LANGUAGE plpgsql AS $_______________________________________________________________$
 DECLARE
@@ -4376,7 +4377,8 @@ BEGIN
             SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
         )
         SELECT CASE WHEN locktype = 'advisory' THEN 'an advisory lock' ELSE coalesce(
-            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock to drop a table') END
+            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock on a table that it has dropped or rewritten')
+        END
         INTO late_lock FROM held
         WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
             AND CASE locktype
@@ -4403,8 +4405,9 @@ BEGIN
                 ERRCODE = 'invalid_transaction_state',
                 CONSTRAINT = 'no_late_locks',
                 MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
-                    'outdated rows, and nothing was stored: set the inbox''s option isolation_level to READ COMMITTED, or, if no '
-                    'read relies on the lock, as with TRUNCATE, enable allow_late_locks (isolationLevel and allowLateLocks in Node)',
+                    'outdated rows, and nothing was stored: if no read relies on the lock, as with TRUNCATE, enable the option '
+                    'allow_late_locks. If locks or FOR UPDATE cover every row that the handler reads and then updates, choose READ COMMITTED '
+                    'instead, with the option isolation_level or in your own BEGIN. In Node, these are allowLateLocks and isolationLevel',
                     late_lock, upper(current_setting('transaction_isolation')));
         END IF;
     END IF;

@@ -252,7 +252,8 @@ impl InboxBuilder {
     ///
     /// At these levels, the claim takes the transaction's snapshot before the handler runs, so a
     /// read after such a lock returns the rows from before it. Enable this if no read relies on the
-    /// lock, as with TRUNCATE or DDL. Otherwise choose [`IsolationLevel::ReadCommitted`].
+    /// lock, as with TRUNCATE or DDL. Otherwise choose [`IsolationLevel::ReadCommitted`], and make
+    /// sure that a lock or `FOR UPDATE` covers every row that the handler reads and then updates.
     ///
     /// Enabling it also skips the check, which reads `pg_locks` at each commit above READ COMMITTED
     /// and so takes longer the more locks the server has.

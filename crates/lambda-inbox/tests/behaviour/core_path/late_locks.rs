@@ -75,7 +75,7 @@ async fn a_weak_lock_counts_and_so_does_one_on_a_renamed_or_dropped_table() {
     for (sql, lock) in [
         ("LOCK batch IN SHARE UPDATE EXCLUSIVE MODE", "table batch"),
         ("ALTER TABLE batch RENAME TO done", "table done"),
-        ("DROP TABLE batch", "to drop a table"),
+        ("DROP TABLE batch", "has dropped"),
     ] {
         let inbox = world.inbox().isolation_level(Serializable);
         let reason = failure(&world, inbox, sql).await.unwrap();
