@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::types::Type;
-use tokio_postgres::{Client, Config, IsolationLevel, NoTls, Transaction};
+use tokio_postgres::{Client, Config, NoTls, Transaction};
 use uuid::Uuid;
 
 /// The consumer's name, which must be unique to this function. It is part of every key, so if you
@@ -45,10 +45,13 @@ const EARLIEST_DEADLINE_MS: u64 = 1_000_000_000_000;
 /// - `wait` limits the wait for another delivery of the same message that is still running.
 /// - `caller_commits => false` makes COMMIT fail unless [`PROVE`] has run, so that a handler cannot
 ///   commit half of its work.
+/// - `watch_locks` makes COMMIT fail above READ COMMITTED if the handler has taken a lock, which
+///   comes too late to protect its reads. Remove it if no read relies on the lock.
 const CLAIM: &str = r"SELECT lambda_inbox.claim_message(
     consumer => $1, message_id => $2, source => $3, delivery => $4, fingerprint => '\x00',
     sent_at => NULL, time_left => make_interval(secs => $5), wait => '250 ms',
-    status => 'processed', caller_commits => false) AS transaction_id";
+    status => 'processed', caller_commits => false) AS transaction_id,
+    lambda_inbox.watch_locks(false) AS is_watching";
 
 /// Fails if the transaction that [`CLAIM`] returned has ended or is aborted. A successful COMMIT
 /// does not prove that anything was stored, because Postgres rolls back an aborted transaction
@@ -189,9 +192,7 @@ async fn process_message(
         (&seconds_left as _, Type::FLOAT8),
     ];
 
-    let begin = client.build_transaction();
-    let begin = begin.isolation_level(IsolationLevel::ReadCommitted);
-    let tx = begin.start().await?;
+    let tx = client.transaction().await?;
     let arguments = [&key[..], &delivery].concat();
     let claim = tx.query_typed_one(CLAIM, &arguments).await?;
     if let Some(transaction_id) = claim.try_get::<_, Option<&str>>("transaction_id")? {

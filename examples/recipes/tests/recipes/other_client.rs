@@ -334,3 +334,25 @@ async fn a_kill_before_a_commit_neither_loses_nor_repeats_an_effect() {
     assert_eq!(function.invoke(&batch).await, Invocation::success());
     assert_eq!(shop.sold().await, [1, 2, 3]);
 }
+
+#[tokio::test]
+async fn a_handler_has_the_databases_isolation_level_and_may_not_lock_late() {
+    let shop = Shop::open().await;
+    let strict = format!(
+        "ALTER DATABASE \"{}\" SET default_transaction_isolation = serializable",
+        shop.tables.name()
+    );
+    let mut admin = shop.tables.connect().await.unwrap();
+    let strict = sqlx::raw_sql(sqlx::AssertSqlSafe(strict));
+    strict.execute(&mut admin).await.unwrap();
+    let run_body = async |message: &SqsMessage, tx: &Transaction<'_>| {
+        Ok(tx.batch_execute(message.body.as_deref().unwrap()).await?)
+    };
+    let needs_serializable =
+        "SELECT 1 / (current_setting('transaction_isolation') = 'serializable')::int";
+    let batch = event([
+        Record::new(needs_serializable).message_id("reads"),
+        Record::new("LOCK TABLE sale").message_id("locks"),
+    ]);
+    assert_eq!(shop.deliver(&batch, run_body).await, ["locks"]);
+}
