@@ -485,11 +485,17 @@ class Verify(unittest.TestCase):
             history = self.cloudwatch.describe_alarm_history(AlarmName=self.name)["AlarmHistoryItems"]
             self.assertEqual(any("to ALARM" in it["HistorySummary"] for it in history), fires, history)
 
+    def test_a_topic_that_cloudwatch_cannot_use_fails_also_for_an_alarm_of_lambda(self):
+        self.deploy()
+        tickets = aws("sns").create_topic(Name=f"{self.name}-tickets", Attributes={"KmsMasterKeyId": "alias/aws/sns"})["TopicArn"]
+        self.alarm("errors", ("AWS/Lambda", "Errors"), ("FunctionName", self.name), tickets)
+        self.verify(1)
+        self.assertIn(f"{self.name}-tickets (alarm-topic-closed)", self.said)
+
     def test_alarms_that_can_reach_nobody_are_shown_last_and_change_no_exit_code(self):
         self.deploy()
         pager = aws("sns").create_topic(Name=f"{self.name}-pager")["TopicArn"]
-        # This key would be a warning of the doctor on the topic of an inbox alarm.
-        tickets = aws("sns").create_topic(Name=f"{self.name}-tickets", Attributes={"KmsMasterKeyId": "alias/aws/sns"})["TopicArn"]
+        tickets = aws("sns").create_topic(Name=f"{self.name}-tickets")["TopicArn"]
         others = aws("sns").create_topic(Name=f"{self.name}-others")["TopicArn"]
         errors = ("AWS/Lambda", "Errors")
         self.alarm("outage", ("lambda-inbox", "lambda_inbox.inbox.outages"), ("function_name", self.name), pager)
