@@ -462,6 +462,10 @@ Resources:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
           LAMBDA_INBOX_PROBES: !If [IsSqs, "on", !Ref AWS::NoValue]
+          # Declares the mapping's ReportBatchItemFailures. Without it, one failed message fails the whole invocation.
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: !If [IsSqs, "on", !Ref AWS::NoValue]
+          # Stores handlers' errors for 30 days, so that inboxctl can say why a message is in the DLQ.
+          LAMBDA_INBOX_FAILURE_LOG: "on"
           # Add your own variables here.
           # Enables retry backoff. Lambda keeps polling during an outage, so messages would otherwise soon reach maxReceiveCount.
           LAMBDA_INBOX_RETRY_PAUSE_MAX_S: !If [CallsItsQueue, "3600", !Ref AWS::NoValue]
@@ -493,7 +497,7 @@ Resources:
       BatchSize: !Ref BatchSize
       # Lambda requires a batching window if BatchSize exceeds 10.
       MaximumBatchingWindowInSeconds: !If [HasSmallBatches, !Ref AWS::NoValue, 1]
-      # Without this setting, Lambda ignores the response and deletes the failed messages.
+      # Keep this together with LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, or Lambda deletes the failed messages.
       FunctionResponseTypes: [ReportBatchItemFailures]
       # Lambda does not allow MaximumConcurrency in provisioned mode.
       ScalingConfig: !If [IsProvisioned, !Ref AWS::NoValue, { MaximumConcurrency: !Ref MaximumConcurrency }]

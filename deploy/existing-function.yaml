@@ -72,13 +72,15 @@ Resources:
       Policies: [!Ref DatabaseAccess]
       Environment:
         Variables:
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the event's FunctionResponseTypes.
+          LAMBDA_INBOX_FAILURE_LOG: "on" # Stores the handler's errors for 30 days.
           LAMBDA_INBOX_PROBES: "on"
       Events:
         Messages:
           Type: SQS
           Properties:
             Queue: !GetAtt OrdersQueue.Arn
-            FunctionResponseTypes: [ReportBatchItemFailures] # Without this, Lambda deletes failed messages.
+            FunctionResponseTypes: [ReportBatchItemFailures] # Lambda deletes failed messages if you remove this but keep its variable.
             ScalingConfig:
               MaximumConcurrency: 10 # Each invocation holds connections to the database.
 

@@ -92,8 +92,10 @@ Resources:
       Timeout: 30
       Environment:
         Variables:
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the mapping's setting. Without it, one failure retries the batch.
           # Lets `inboxctl verify` send a test message, which never reaches your handler.
           LAMBDA_INBOX_PROBES: "on"
+          LAMBDA_INBOX_FAILURE_LOG: "on" # Stores your handler's errors for 30 days, so that inboxctl can explain a failure.
       Policies:
         - !Ref DatabaseAccess
         - Statement:
@@ -107,7 +109,7 @@ Resources:
       FunctionName: !Ref Consumer
       EventSourceArn: !GetAtt Queue.Arn
       BatchSize: 10
-      FunctionResponseTypes: [ReportBatchItemFailures] # Without this, Lambda deletes failed messages.
+      FunctionResponseTypes: [ReportBatchItemFailures] # Lambda deletes failed messages if you remove this but keep its variable.
       ScalingConfig:
         MaximumConcurrency: 10 # Each invocation holds connections to the database.
 

@@ -21,7 +21,7 @@ resource "aws_lambda_event_source_mapping" "consumer" {
   enabled                            = var.mapping.enabled
   batch_size                         = local.batch_size
   maximum_batching_window_in_seconds = local.window
-  # Without this, Lambda does not read the response, and deletes failed messages.
+  # The output `environment` declares this to the function. Without it, Lambda would then delete failed messages.
   function_response_types = ["ReportBatchItemFailures"]
 
   dynamic "scaling_config" {

@@ -1,9 +1,12 @@
 output "environment" {
   description = <<-TEXT
-    Environment variables for your function. On DynamoDB they are required. On Postgres they contain the connection settings, and
-    using them makes each apply run the migration before it deploys your function's new code.
+    Environment variables for your function. They declare the mapping's ReportBatchItemFailures, without which one failed message
+    fails its whole batch. On DynamoDB they name the key table. On Postgres they contain the connection settings and enable the
+    failure log, and using them makes each apply run the migration before it deploys your function's new code.
   TEXT
   value = merge(
+    { LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES = "on" },
+    local.on_postgres ? { LAMBDA_INBOX_FAILURE_LOG = "on" } : {},
     local.database_variables,
     local.key_variables,
     local.publishes ? { LAMBDA_INBOX_SEND_OUTBOX = "on" } : {},

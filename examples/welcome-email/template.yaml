@@ -72,6 +72,8 @@ Resources:
       Timeout: 30 # At least four times the SES client's timeout.
       Environment:
         Variables:
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the event's FunctionResponseTypes.
+          LAMBDA_INBOX_FAILURE_LOG: "on" # Stores the handler's errors for 30 days.
           SENDER: !Ref Sender
           AWS_ENDPOINT_URL_SESV2: !If [HasSesUrl, !Ref SesUrl, !Ref AWS::NoValue]
       Policies:
@@ -89,7 +91,7 @@ Resources:
           Type: SQS
           Properties:
             Queue: !GetAtt Queue.Arn
-            FunctionResponseTypes: [ReportBatchItemFailures] # Without this, Lambda deletes failed messages.
+            FunctionResponseTypes: [ReportBatchItemFailures] # Lambda deletes failed messages if you remove this but keep its variable.
             ScalingConfig: { MaximumConcurrency: 2 } # SES limits the number of emails per second.
 
   # A function in a VPC has no route to SES without this endpoint or a NAT gateway.

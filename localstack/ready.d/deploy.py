@@ -85,7 +85,7 @@ def deploy(name: str, binary: str, database: str, fifo: bool, batch: int):
     invoke(f"{name}-migrate")
     pruning = {"LAMBDA_INBOX_PRUNE_CONSUMERS": "*", "LAMBDA_INBOX_QUEUES": queue_arn, "LAMBDA_INBOX_RETENTION": "28d"}
     function(f"{name}-prune", "lambda-inbox-prune", database, **pruning)
-    function(name, binary, database)
+    function(name, binary, database, LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES="on", LAMBDA_INBOX_FAILURE_LOG="on")
     lambdas.create_event_source_mapping(
         FunctionName=name,
         EventSourceArn=queue_arn,

@@ -88,7 +88,8 @@ class Verify(unittest.TestCase):
         redrive = json.dumps({"deadLetterTargetArn": self.queue_arn.replace(":verify", ":dead-verify"), "maxReceiveCount": 22})
         settings = both | {"VisibilityTimeout": "190", "RedrivePolicy": redrive}
         self.queue = self.sqs.create_queue(QueueName=self.name + suffix, Attributes=settings)["QueueUrl"]
-        self.invoked = self.function(self.name, handler, {"LAMBDA_INBOX_PROBES": "on"} | variables)
+        defaults = {"LAMBDA_INBOX_PROBES": "on", "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES": "on"}
+        self.invoked = self.function(self.name, handler, defaults | variables)
         if alias:
             version = self.functions.publish_version(FunctionName=self.name)["Version"]
             self.functions.create_alias(FunctionName=self.name, Name=alias, FunctionVersion=version)

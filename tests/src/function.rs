@@ -89,7 +89,11 @@ impl Function {
         FunctionBuilder {
             emulator: emulator.clone(),
             binary: binary.to_owned(),
-            variables: Map::new(),
+            // `map` sets the flag that this variable declares.
+            variables: Map::from_iter([(
+                "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES".to_owned(),
+                "on".into(),
+            )]),
             timeout: Duration::from_secs(8),
         }
     }

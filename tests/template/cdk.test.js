@@ -94,7 +94,16 @@ test('four props are enough, and the name that is guessed is told', () => {
   for (const needed of [/^Database[\dA-F]+$/m, /DefaultRoute/, /from.*SecurityGroup/, /MigrateRoleDefaultPolicy/]) {
     assert.match([...of(inbox.tables).DependsOn, ...of(inbox.migrateFunction).DependsOn].join('\n'), needed);
   }
-  assert.equal(of(payments).Properties.Environment, undefined);
+  assert.deepEqual(of(payments).Properties.Environment.Variables, { LAMBDA_INBOX_FAILURE_LOG: 'on', LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: 'on' });
+});
+
+test("the function keeps its own settings, and the flag is not declared if another queue's mapping lacks it", () => {
+  const stack = newStack();
+  const payments = newFunction(stack, { environment: { LAMBDA_INBOX_FAILURE_LOG: 'off' } });
+  const inbox = consume(stack, { function: payments });
+  payments.addEventSource(new sources.SqsEventSource(newQueue(stack)));
+
+  assert.deepEqual(synthesise(inbox).of(payments).Properties.Environment.Variables, { LAMBDA_INBOX_FAILURE_LOG: 'off' });
 });
 
 test('the function, the stream and the database may each be in another stack', () => {
@@ -386,7 +395,7 @@ test('on DynamoDB, two queues of one function share a table that stays, and no o
   const { codes, of, idOf, all } = synthesise(inbox);
 
   assert.deepEqual([codes, all('AWS::Lambda::Function').length, all('AWS::DynamoDB::Table').length], [[], 1, 1]);
-  const variables = { LAMBDA_INBOX_DYNAMODB_TABLE: { Ref: idOf(inbox.keyTable) }, LAMBDA_INBOX_RETENTION: '28d', LATER: 'yes' };
+  const variables = { LAMBDA_INBOX_DYNAMODB_TABLE: { Ref: idOf(inbox.keyTable) }, LAMBDA_INBOX_RETENTION: '28d', LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: 'on', LATER: 'yes' };
   assert.deepEqual(of(payments).Properties.Environment.Variables, variables);
   const { DeletionPolicy, Properties: table } = of(inbox.keyTable);
   assert.deepEqual([DeletionPolicy, table.TimeToLiveSpecification], ['RetainExceptOnCreate', { AttributeName: 'expires_at', Enabled: true }]);

@@ -13,6 +13,7 @@ const { known, numberOf, propertyOf, resourceOf, unqualified, variablesOf } = re
 const { show } = require('./retention');
 const { queueRetention, visibilityTimeout } = require('./source');
 const { topicKey } = require('./topic');
+const { importedVariables } = require('./variables');
 
 /** @import { Construct } from 'constructs' */
 
@@ -78,7 +79,7 @@ function checkOnDynamoDB(scope, deployment) {
  * @type {<D extends Deployment>(scope: Construct, deployment: D, ofStore: ((deployment: D, scope: Construct) => Iterable<Finding>)[]) => string[]}
  */
 function report(scope, deployment, ofStore) {
-  const rules = [keys, ...ofStore, role, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
+  const rules = [keys, ...ofStore, role, importedVariables, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
   /** @type {{ code?: string, error?: string, warning?: string, unknown?: string }[]} */
   const findings = rules.flatMap((rule) => [...rule(deployment, scope)]);
   const unknown = findings.flatMap((it) => it.unknown ?? []);

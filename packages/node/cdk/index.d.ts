@@ -20,8 +20,9 @@ export type Destination = IQueue | (ITopic & { readonly masterKey?: IKey });
 
 export interface InboxConsumerProps {
   /**
-   * Your Lambda function, in any language, or one of its aliases. The construct does not give it access to the database, and changes
-   * its environment variables only for `poisonRetrySeconds`.
+   * Your Lambda function, in any language, or one of its aliases. The construct does not give it access to the database. It sets
+   * `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` and `LAMBDA_INBOX_FAILURE_LOG` to `on`, unless the function has them. If the function
+   * is imported, set them yourself.
    */
   readonly function: IFunction;
   /**
@@ -197,8 +198,8 @@ export interface DynamoDBInboxConsumerProps
     'deadLetterQueue' | 'mapping' | 'poisonRetrySeconds' | 'retention' | 'sourceRetention' | 'alarmTopic' | 'accept'
   > {
   /**
-   * Your Lambda function, in any language, or one of its aliases. The construct sets its `LAMBDA_INBOX_DYNAMODB_TABLE` and
-   * `LAMBDA_INBOX_RETENTION` variables. If the function is imported, set both yourself.
+   * Your Lambda function, in any language, or one of its aliases. The construct sets its `LAMBDA_INBOX_DYNAMODB_TABLE`,
+   * `LAMBDA_INBOX_RETENTION` and `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` variables. If the function is imported, set them yourself.
    */
   readonly function: IFunction;
   /** The SQS queue to read, standard or FIFO. Streams are not supported. */

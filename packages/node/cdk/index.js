@@ -19,6 +19,7 @@ const { propertyOf, resourceOf, unqualified } = require('./resource');
 const { retentionOf, show } = require('./retention');
 const { addConsumerRights, arnOf, grantOperating, grantSecret, grantSending } = require('./rights');
 const { sourceOf } = require('./source');
+const { enable } = require('./variables');
 
 /** @import { InboxConsumerProps } from './index.js' */
 
@@ -73,6 +74,7 @@ class InboxConsumer extends Construct {
     });
 
     addPoisonRetry(props);
+    enable(props.function, 'LAMBDA_INBOX_FAILURE_LOG');
     const rights = addConsumerRights(this, props.function, source, publishTo);
     this.mapping = addMapping(this, props, source, rights);
     this.mapping.node.addDependency(this.tables);

@@ -8,6 +8,7 @@ const s3 = require('aws-cdk-lib/aws-s3');
 const { defaults } = require('./alarms-and-rights.json');
 const { known, resourceOf } = require('./resource');
 const { grantDiscarding } = require('./rights');
+const { declareBatchItemFailures } = require('./variables');
 
 /** @import { Policy } from 'aws-cdk-lib/aws-iam' */
 /** @import { Construct } from 'constructs' */
@@ -35,6 +36,7 @@ function addMapping(scope, { function: target, mapping: options = {} }, source, 
     // Without it Lambda does not read the response, and deletes what failed.
     reportBatchItemFailures: true,
   });
+  if (source.queue) declareBatchItemFailures(target);
   const resource = /** @type {lambda.CfnEventSourceMapping} */ (mapping.node.defaultChild);
   // The name of an imported function lacks the alias that its ARN may have.
   if (!resourceOf(target)) resource.functionName = target.functionArn;

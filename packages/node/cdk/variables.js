@@ -1,0 +1,41 @@
+'use strict';
+
+// Sets the environment variables of the consumer that follow from what the construct deploys.
+
+const { Aspects } = require('aws-cdk-lib');
+const { CfnEventSourceMapping } = require('aws-cdk-lib/aws-lambda');
+const { resourceOf, unqualified, variablesOf } = require('./resource');
+
+/** @import { Function, IFunction } from 'aws-cdk-lib/aws-lambda' */
+
+const REPORTS_FAILURES = 'LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES';
+
+/**
+ * Enables a setting when the app is complete, unless the function is imported or has its own value.
+ * @type {(target: IFunction, name: string, applies?: () => boolean) => void}
+ */
+function enable(target, name, applies = () => true) {
+  const consumer = /** @type {Function} */ (unqualified(target));
+  if (!resourceOf(consumer)) return;
+  Aspects.of(consumer).add({
+    visit(it) {
+      if (it === consumer && !variablesOf(consumer)[name] && applies()) consumer.addEnvironment(name, 'on');
+    },
+  });
+}
+
+/**
+ * The variable applies to all of a function's queues, so a mapping of the app's own without the flag would lose failed messages.
+ * @param {IFunction} target
+ */
+function declareBatchItemFailures(target) {
+  const mappings = () => [target, unqualified(target)].flatMap((it) => it.node.findAll()).filter((it) => it instanceof CfnEventSourceMapping);
+  enable(target, REPORTS_FAILURES, () => mappings().every((it) => it.functionResponseTypes || it.startingPosition || it.queues));
+}
+
+/** @type {import('./checks.js').Rule} */
+function* importedVariables({ props }) {
+  if (props.queue && !resourceOf(unqualified(props.function))) yield { unknown: `whether the function has ${REPORTS_FAILURES}=on` };
+}
+
+module.exports = { declareBatchItemFailures, enable, importedVariables };
