@@ -19,16 +19,25 @@ const FIXES = {
 };
 
 /**
+ * The functions lock and then read, which fails with a serialization error at a stricter level. The timeout releases their locks if
+ * Lambda freezes the function before its COMMIT.
+ */
+const BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '10s'";
+
+/**
  * A list becomes an array of texts, and a text takes the type of its parameter. On outdated tables, it throws without calling.
  * @type {(run: Run, name: string, ...values: (string | string[] | number | null)[]) => Promise<any>}
  */
 async function ask(run, name, ...values) {
   const sql = values.map((it) => (Array.isArray(it) ? `ARRAY[${it.map(literal)}]` : typeof it === 'string' ? literal(it) : String(it)));
   try {
+    await run(BEGIN);
     const answer = first(await run(`SELECT CASE WHEN ${isOutdatedSql()} THEN 'outdated' ELSE ${schema()}.${name}(${sql}) END`));
     if (answer === 'outdated') throw new Error(OUTDATED);
+    await run('COMMIT');
     return JSON.parse(String(answer));
   } catch (/** @type {any} */ error) {
+    await run('ROLLBACK').catch(() => {});
     throw Object.assign(new Error(`${error.message}${FIXES[error.code] ?? ''}`), { code: error.code });
   }
 }

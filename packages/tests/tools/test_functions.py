@@ -454,6 +454,19 @@ class Functions:
         answer = self.prune(seconds=10)
         self.assertEqual((answer["finished"], answer["stopped"], len(self.keys())), (False, "another_runner", 1))
 
+    def test_its_sql_runs_at_read_committed_whatever_the_databases_default(self):
+        self.execute(
+            f"""ALTER DATABASE {self.database.name} SET default_transaction_isolation = serializable;
+            CREATE TABLE seen (level text);
+            CREATE FUNCTION note_level() RETURNS trigger LANGUAGE plpgsql AS
+                $$BEGIN INSERT INTO public.seen VALUES (current_setting('transaction_isolation')); RETURN NULL; END$$;
+            CREATE TRIGGER note_level AFTER DELETE ON lambda_inbox.inbox EXECUTE FUNCTION public.note_level()"""
+        )
+        self.addCleanup(self.execute, f"DROP FUNCTION note_level CASCADE; DROP TABLE seen; ALTER DATABASE {self.database.name} RESET ALL")
+        self.add_keys("payments", "90 days")
+        self.assertEqual(self.prune()["rows"], 1)
+        self.assertEqual(self.database.one("SELECT array_agg(DISTINCT level) FROM seen"), ["read committed"])
+
     def test_the_command_counts_prunes_and_refuses(self):
         for consumer in "payments", "orders", "mail":
             self.add_keys(consumer, "90 days")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import Any
 
 from .._core.connection.open import Run, first_line
@@ -16,13 +17,21 @@ FIXES = {
     "42501": "; connect as the tables' owner, or grant the role the privileges in roles/prune.sql",
 }
 
+# The functions lock and then read, which fails with a serialization error at a stricter level. The timeout releases their locks if
+# Lambda freezes the function before its COMMIT.
+BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '10s'"
+
 
 def ask(run: Run, name: str, *values: str | list[str] | int | None) -> Any:
     """A list becomes an array of texts, and a text takes the type of its parameter. On outdated tables, it raises without calling."""
     try:
         call = f"{_schema()}.{name}({', '.join(map(_as_sql, values))})"
+        run(BEGIN)
         answer = first(run, f"SELECT CASE WHEN {is_outdated_sql()} THEN 'outdated' ELSE {call} END")
+        run("COMMIT")
     except Exception as error:
+        with suppress(Exception):
+            run("ROLLBACK")
         raise RuntimeError(first_line(error) + FIXES.get(sqlstate(error), "")) from error
     if answer == "outdated":
         raise RuntimeError(OUTDATED)
