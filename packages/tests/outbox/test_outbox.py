@@ -109,6 +109,8 @@ class Outbox(unittest.TestCase):
             "15 minutes at most": (queue, "secret", {"delay_seconds": 10**12}),
             "must be a whole number": (queue, "secret", {"delay_seconds": "1; SELECT"}),
             "at most 1024 bytes": (queue, 200 * "secret", {"maximum_message_size": 1024}),
+            "have 1200002 bytes, but a message can have at most 1048576": (queue, 200_000 * "secret"),
+            "have 1200016 bytes, but a message can have at most 1048576": (queue, "secret", {"attributes": {"big": 200_000 * "secret"}}),
             "attributes are texts": (queue, "secret", {"attributes": {"secret": True}}),
             "cannot be written as JSON": (queue, "NaN"),
             "dely": (queue, "secret", {"dely": 1}),

@@ -126,6 +126,11 @@ class Reading(unittest.TestCase):
             self.assertIn(text, str(message.state.error))
             self.assertNotIn(SECRET, str(message.state.error))
 
+    def test_a_body_that_is_too_deep_for_its_key_is_poison_and_the_reason_mentions_nesting(self):
+        message = first(sqs('{"id": 1, "tree": ' + 200_000 * "[" + 200_000 * "]" + "}"), key=JsonPointer("/id"))
+        self.assertEqual(judge(message, None).outcome, "poison")
+        self.assertIn("nested too deeply", str(message.state.error))
+
     def test_the_handler_of_the_released_form_still_gets_the_test_message_of_s3(self):
         event = sqs('{"Service":"Amazon S3","Event":"s3:TestEvent"}')
         options = [{}, {"attribute": "ref"}, {"key": "/id"}, {"unwrap": ["sns"]}, {"handles_s3_test_events": False}]

@@ -25,6 +25,9 @@ const INTEGER_MAX = 2 ** 31 - 1;
 
 const REJECTED_PREFIX = 'refused ';
 
+/** No queue or topic accepts a larger message. */
+const MESSAGE_BYTES_MAX = 1024 * 1024;
+
 /**
  * @type {(run: First, destination: string, body: unknown, options: PublishOptions, trace?: string, isTraced?: boolean)
  *   => Promise<Published & { id: string }>}
@@ -47,10 +50,13 @@ async function publish(run, destination, body, options, trace, isTraced) {
   const call = origin && !freshId ? `publish_for(${origin.count(address.arn)}, ` : 'publish(';
   trace = origin?.trace || trace;
   const text = bodyText(body);
+  const attributesJson = attributesText(attributes ?? {});
+  const bytes = Buffer.byteLength(text) + Buffer.byteLength(attributesJson);
+  if (bytes > MESSAGE_BYTES_MAX) await runStatement(run, oversizeSql(bytes));
   const values = [
     literal(address.arn),
     compact(text),
-    `CAST(${compact(attributesText(attributes ?? {}))} AS jsonb)`,
+    `CAST(${compact(attributesJson)} AS jsonb)`,
     group == null ? 'NULL' : compact(bodyText(String(group))),
     integer(delaySeconds, 'delaySeconds'),
     trace ? compact(bodyText(trace)) : 'NULL',
@@ -59,19 +65,22 @@ async function publish(run, destination, body, options, trace, isTraced) {
   ];
   const traceparent = isTraced && activeTraceparent();
   if (traceparent) values[2] = attributesWith(traceparent, Buffer.byteLength(text), values);
-  let answer;
-  try {
-    answer = await untraced(() => run(storeSql(call, values)));
-    if (typeof answer === 'string' && answer.startsWith(REJECTED_PREFIX)) {
-      const abort = abortSql(answer.slice(REJECTED_PREFIX.length));
-      answer = await untraced(() => run(abort));
-    }
-  } catch (error) {
-    throw withoutStatement('the message was not stored in the outbox', error);
+  let answer = await runStatement(run, storeSql(call, values));
+  if (typeof answer === 'string' && answer.startsWith(REJECTED_PREFIX)) {
+    answer = await runStatement(run, abortSql(answer.slice(REJECTED_PREFIX.length)));
   }
   if (typeof answer !== 'string') throw new TypeError("the function that you pass to publish must return the query's result");
   const [id, rowId, transactionId] = answer.split(' ');
   return { id, rowId, transactionId, address };
+}
+
+/** @type {(run: First, sql: string) => Promise<unknown>} */
+async function runStatement(run, sql) {
+  try {
+    return await untraced(() => run(sql));
+  } catch (error) {
+    throw withoutStatement('the message was not stored in the outbox', error);
+  }
 }
 
 /**
@@ -94,6 +103,17 @@ function storeSql(call, [destination, body, attributes, group, delay, trace, fre
  */
 function abortSql(reason) {
   return `DO ${literal(`BEGIN RAISE invalid_parameter_value USING MESSAGE = ${literal(reason)}; END`)}`;
+}
+
+/**
+ * Refuses a message without sending it to Postgres, which would take several times its size in memory.
+ * @type {(bytes: number) => string}
+ */
+function oversizeSql(bytes) {
+  return abortSql(
+    `the body and the attributes have ${bytes} bytes, but a message can have at most ${MESSAGE_BYTES_MAX} bytes in all: ` +
+      'put large content into S3 and send its address',
+  );
 }
 
 /**

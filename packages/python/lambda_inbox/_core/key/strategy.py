@@ -45,7 +45,7 @@ class JsonPointer:
             try:
                 tree = tree_of(without_bom(_text_in(subject)))
             except ValueError:
-                raise ValueError("the body is not JSON") from None
+                raise ValueError("the body is not JSON, or it is nested too deeply") from None
             if not fits(source := scope_in(tree) if scope_in else scope):
                 raise ValueError(f'its body field "{self.scope_at}" {PART_RULE}')
             return Found(source, id_in(tree), field=self.pointer)

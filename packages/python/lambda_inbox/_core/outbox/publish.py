@@ -27,6 +27,9 @@ INTEGER_MAX = 2**31 - 1
 
 REJECTED_PREFIX = "refused "
 
+# No queue or topic accepts a larger message.
+MESSAGE_BYTES_MAX = 1024 * 1024
+
 # Runs SQL and returns its first value.
 Run = Callable[[str], Awaitable[Any]]
 
@@ -73,10 +76,13 @@ async def publish(
         trace = origin.trace or trace
         call = call if fresh_id else f"publish_for({origin.count(address.arn)}, "
     text = body_text(body)
+    attributes_json = attributes_text(attributes or {})
+    if (size := len(text.encode()) + len(attributes_json.encode())) > MESSAGE_BYTES_MAX:
+        await _run_statement(run, _oversize_sql(size))
     values = [
         _literal(address.arn),
         _compact(text),
-        f"CAST({_compact(attributes_text(attributes or {}))} AS jsonb)",
+        f"CAST({_compact(attributes_json)} AS jsonb)",
         "NULL" if group is None else _compact(body_text(group if isinstance(group, str) else str(group))),
         _integer(delay_seconds, "delay_seconds"),
         _compact(body_text(trace)) if trace else "NULL",
@@ -85,20 +91,23 @@ async def publish(
     ]
     if is_traced and (traceparent := active_traceparent()):
         values[2] = _attributes_with(traceparent, len(text.encode()), values)
-    try:
-        with untraced():
-            answer = await run(_store_sql(call, values))
-            if isinstance(answer, str) and answer.startswith(REJECTED_PREFIX):
-                answer = await run(_abort_sql(answer.removeprefix(REJECTED_PREFIX)))
-    except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        answer = without_statement("the message was not stored in the outbox", error)
-    # In the except clause, the driver's error would become the context of ours.
-    if isinstance(answer, OutboxError):
-        raise answer
+    answer = await _run_statement(run, _store_sql(call, values))
+    if isinstance(answer, str) and answer.startswith(REJECTED_PREFIX):
+        answer = await _run_statement(run, _abort_sql(answer.removeprefix(REJECTED_PREFIX)))
     if not isinstance(answer, str):
         raise TypeError("the function that you pass to publish must return the query's result")
     id, row_id, transaction_id = answer.split()
     return Published(id, row_id, transaction_id, address)
+
+
+async def _run_statement(run: Run, sql: str) -> Any:
+    try:
+        with untraced():
+            return await run(sql)
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
+        failure = without_statement("the message was not stored in the outbox", error)
+    # In the except clause, the driver's error would become the context of ours.
+    raise failure
 
 
 def _store_sql(call: str, values: list[str]) -> str:
@@ -116,6 +125,14 @@ def _store_sql(call: str, values: list[str]) -> str:
 def _abort_sql(reason: str) -> str:
     """Fails as the SQL function would have, so that a caller who catches the error cannot commit without the message."""
     return "DO " + _literal(f"BEGIN RAISE invalid_parameter_value USING MESSAGE = {_literal(reason)}; END")
+
+
+def _oversize_sql(size: int) -> str:
+    """Refuses a message without sending it to Postgres, which would take several times its size in memory."""
+    return _abort_sql(
+        f"the body and the attributes have {size} bytes, but a message can have at most {MESSAGE_BYTES_MAX} bytes in all: "
+        "put large content into S3 and send its address"
+    )
 
 
 def _attributes_with(traceparent: str, body_bytes: int, values: list[str]) -> str:
