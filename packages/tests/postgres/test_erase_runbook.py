@@ -6,7 +6,9 @@ import os
 import re
 import subprocess
 import sys
+import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from support import ROOT, TESTS, find_program, record
@@ -18,6 +20,7 @@ PAGE = (ROOT / "docs/runbooks/erase.md").read_text(encoding="utf-8")
 FIND, ERASE, DROP_SCHEMA, DROP_ROLES = re.findall(r"(?s)```sql(.*?)```", PAGE)
 ROLES = [(ROOT / f"crates/lambda-inbox-store/roles/{name}.sql").read_text(encoding="utf-8") for name in ("consumer", "prune")]
 QUEUE = "arn:aws:sqs:eu-central-1:111122223333:receipts"
+PLACEHOLDER = {"id": "erased", "reference": "erased", "status": "erased"}
 CALLERS = {
     "node": ["node", TESTS / "record/caller.js", ROOT / "packages/node"],
     "python": [sys.executable, TESTS / "record/caller.py"],
@@ -68,7 +71,7 @@ class Runbook(unittest.TestCase):
         for language in CALLERS:
             self.assertEqual(self.deliver(language, first)["delivered"], "duplicate")
             again = self.deliver(language, order({"id": "repeated"}))
-            self.assertEqual((again["delivered"], again["value"]), ("processed", {"id": "erased"}))
+            self.assertEqual((again["delivered"], again["value"]), ("processed", PLACEHOLDER))
 
     def test_erasing_keeps_other_peoples_rows_and_unfinished_work(self):
         for id, result in ("order-7", "Ada"), ("order-1", "ADA+shop@example.com"), ("order-70", "Bob"):
@@ -86,7 +89,7 @@ class Runbook(unittest.TestCase):
         self.assertEqual(errors, [])
         self.assertIn("waits for ada", found)
         self.assertNotRegex(found, "(?i)bob")
-        erased = '{"id": "erased"}'
+        erased = json.dumps(PLACEHOLDER)
         self.assertCountEqual(self.column("SELECT result FROM lambda_inbox.inbox_call"), [erased, erased, "Bob", None])
         self.assertCountEqual(
             self.column("SELECT body FROM lambda_inbox.outbox"), ["sent to bob@example.com", "waits for ada+shop@example.com"]
@@ -96,6 +99,9 @@ class Runbook(unittest.TestCase):
     def test_the_search_matches_whole_identifiers_only(self):
         hers = ['{"order":"order-7"}', "to ada+shop@example.com.", r'"Dear\nada+shop@example.com"', "orders/order-7/items"]
         others = ["reorder-7", "pre-order-7", "order-7-2", "n.ada+shop@example.com", "ada+shop@example.com.au", "adaashop@example-com"]
+        hers += [r"To:\r\tada+shop@example.com", r"\u0027ada\u002bshop\u0040example.com\u0027", r"\u201corder-7\u201d", r"\u000border-7"]
+        hers += [json.dumps(r'{"to":"Ada\tada\u002Bshop@example.com"}'), r"C:\users\order-7\u", r"\ud83d\u0000order-7"]
+        others += [r"n\u002Bada\u002Bshop@example.com", r"pre\u002Dorder-7", r"\u00 \+1234 \U1 \\"]
         for id, result in enumerate(hers + others):
             self.owner.execute("SELECT lambda_inbox.end_call('payments', 'charge', %s, gen_random_uuid(), %s)", [str(id), result.encode()])
         self.assertEqual(self.psql(FIND + ERASE)[1], [])
@@ -116,6 +122,18 @@ class Runbook(unittest.TestCase):
         self.assertCountEqual(re.findall(r"(?m)^(.*?)\|.*ada\+shop", found), hers)
         self.assertNotIn("bob", found)
         self.assertEqual(self.psql(DROP_SCHEMA)[1], ["records are parked"])
+
+    def test_the_search_finds_a_parked_record_by_any_of_its_headers(self):
+        for language, client in ("node", "pg"), ("python", "psycopg"):
+            consumer = Function(language, client, self)
+            self.addCleanup(consumer.stop)
+            value = base64.b64encode(b'{"does": "is poison"}').decode()
+            for offset, sender in enumerate(["\u00abada+shop@example.com\u00bb", "bob@example.com"]):
+                headers = [{"trace}": [0, -1, 7]}, {"from": list(sender.encode())}]
+                message = {"topic": language, "partition": 0, "offset": offset, "timestamp": 1, "value": value, "headers": headers}
+                consumer.invoke({"eventSource": "aws:kafka", "records": {f"{language}-0": [message]}})
+        found, errors = self.psql(FIND)
+        self.assertEqual((errors, found.count("ada+shop"), found.count("bob")), ([], 2, 0))
 
     def test_uninstalling_leaves_only_the_users_objects(self):
         for script in ROLES:
@@ -154,6 +172,27 @@ class Runbook(unittest.TestCase):
         self.owner.execute("SELECT notify(); DROP FUNCTION notify")
         self.assertEqual(self.psql(DROP_SCHEMA)[1], ["the outbox has unsent messages"])
 
+    def test_uninstalling_finds_a_function_however_it_names_the_schema(self):
+        for ending in "AS 'SELECT \"lambda_inbox\".flush()'", "AS 'SELECT LAMBDA_INBOX . flush()'", "SET search_path = lambda_inbox AS 'SELECT flush()'":
+            with self.subTest(ending):
+                self.owner.execute(f"CREATE OR REPLACE FUNCTION uses() RETURNS void LANGUAGE sql {ending}")
+                self.assertEqual(self.psql(DROP_SCHEMA)[1], ["one of your functions uses the schema"])
+
+    def test_uninstalling_sees_what_commits_while_it_waits_whatever_the_sessions_settings(self):
+        self.owner.execute("ALTER DATABASE shop SET default_transaction_isolation = 'repeatable read'")
+        is_waiting = "SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)"
+        for write, error in [
+            ("begin_call('payments', 'charge', 'order-1', gen_random_uuid(), 0, NULL)", "calls have an unknown outcome"),
+            (f"publish('{QUEUE}', 'late')", "the outbox has unsent messages"),
+        ]:
+            with self.subTest(error), ThreadPoolExecutor() as threads:
+                with self.owner.transaction():
+                    self.owner.execute(f"SELECT lambda_inbox.{write}")
+                    uninstall = threads.submit(self.psql, "SET plpgsql.check_asserts = off;" + DROP_SCHEMA)
+                    while not uninstall.done() and self.column(is_waiting) == [False]:
+                        time.sleep(0.01)
+                self.assertEqual(uninstall.result()[1], [error])
+
     def test_a_role_that_another_database_uses_keeps_its_privileges(self):
         for script in ROLES:
             self.owner.execute(script)
@@ -171,5 +210,5 @@ class Runbook(unittest.TestCase):
                 self.owner.execute("DROP SCHEMA IF EXISTS lambda_inbox CASCADE")
                 self.owner.execute(dump.read_text(encoding="utf-8") + "RESET ALL")
                 self.assertEqual(command("psycopg", "migrate", DATABASE_URL=self.url).returncode, 0)
-                self.owner.execute("TRUNCATE lambda_inbox.outbox, lambda_inbox.inbox_parked")
+                self.owner.execute("TRUNCATE lambda_inbox.outbox, lambda_inbox.inbox_parked, lambda_inbox.inbox_call")
                 self.assertEqual(self.psql(DROP_SCHEMA)[1], [])
