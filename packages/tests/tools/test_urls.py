@@ -121,10 +121,17 @@ class Programs(unittest.TestCase):
         verified = command("pg", "migrate", DATABASE_URL=f"{url}?sslmode=verify-full", LAMBDA_INBOX_DB_CA=authority)
         self.assertNotIn(warning, self.succeeds(verified))
 
-    def test_migrate_still_reaches_a_remote_server_without_tls(self):
+    def test_migrate_verifies_a_remote_server_unless_the_user_chooses_otherwise(self):
+        plain, (encrypted, authority) = self.database.url.replace("127.0.0.1", REMOTE), self.behind()
         for way in DRIVERS:
             with self.subTest(way):
-                self.succeeds(command(way, "migrate", DATABASE_URL=self.database.url.replace("127.0.0.1", REMOTE)))
+                for query in "", "?sslmode=", f"?sslrootcert={authority}":
+                    self.fails(command(way, "migrate", DATABASE_URL=plain + query), "LAMBDA_INBOX_DB_TLS")
+                self.fails(command(way, "migrate", DATABASE_URL=encrypted), "LAMBDA_INBOX_DB_CA")
+                self.succeeds(command(way, "migrate", DATABASE_URL=f"{encrypted}?sslrootcert={authority}"))
+                self.succeeds(command(way, "migrate", DATABASE_URL=encrypted, LAMBDA_INBOX_DB_TLS="require"))
+                self.succeeds(command(way, "migrate", DATABASE_URL=plain, LAMBDA_INBOX_DB_TLS="disable"))
+                self.succeeds(command(way, "migrate", DATABASE_URL=f"{plain}?sslmode=disable"))
 
     def test_the_second_attempt_of_migrate_checks_no_less_than_was_asked_for(self):
         (url, authority), (_, other) = self.behind(), self.behind()

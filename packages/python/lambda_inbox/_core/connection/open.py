@@ -24,11 +24,15 @@ def connect(given: str | None) -> Iterator[Run]:
     """Without a URL it takes DATABASE_URL."""
     url = _checked(given)
     with ExitStack() as cleanups:
-        yield _open(opener(cleanups), url)
+        if re.search("[?&]sslmode=[^&]", url):
+            yield _open(opener(cleanups), url)
+        else:
+            # The drivers verify nothing by default, so a URL without a mode follows the rules of `lambda_inbox.connect`.
+            yield _open(opener(cleanups), with_tls(url), is_first=False)
 
 
 def _open(open_url: Callable[[str], Run], url: str, is_first: bool = True) -> Run:
-    """The driver's own reading of TLS comes first, because a URL that connects that way must keep its meaning."""
+    """The driver's own reading of a mode comes first, because a URL that connects that way must keep its meaning."""
     try:
         return open_url(url)
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
