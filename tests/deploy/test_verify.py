@@ -213,6 +213,14 @@ class Verify(unittest.TestCase):
         self.verify(1)
         self.assert_is("failed", "mapping", saying="is off.*--function-response-types ReportBatchItemFailures")
 
+    def test_the_flag_is_not_declared(self):
+        self.deploy(LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES="off")
+        self.verify(1)
+        self.assert_is("failed", "mapping", saying="is not on.*set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on")
+        self.functions.update_event_source_mapping(UUID=self.mapping, FunctionResponseTypes=[])
+        self.verify(1)
+        self.assert_is("failed", "mapping", saying="fails its whole batch.*--function-response-types.*and then set")
+
     def test_the_mapping_is_disabled(self):
         self.deploy()
         self.functions.update_event_source_mapping(UUID=self.mapping, Enabled=False)

@@ -3,6 +3,8 @@
 use lambda_inbox_tests::bank::{Bank, payment, payment_to};
 use lambda_inbox_tests::{Emulator, Queue, QueueSettings, eventually};
 
+const DECLARATION: &str = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES";
+
 #[tokio::test]
 async fn only_what_failed_comes_back_and_becomes_a_dead_letter() {
     let emulator = Emulator::from_env();
@@ -76,4 +78,40 @@ async fn a_batch_that_fails_as_a_whole_becomes_dead_letters_as_a_whole() {
     queue.assert_dead_letters(bodies).await;
     queue.wait_until_empty().await;
     bank.assert_booked_once([]).await;
+}
+
+/// With its default settings, a mapping deletes the whole batch after any response.
+#[tokio::test]
+async fn a_mapping_that_ignores_responses_loses_nothing() {
+    let emulator = Emulator::from_env();
+    let mut bank = Bank::open().await;
+    let settings = QueueSettings {
+        max_receive_count: 20,
+        ..QueueSettings::default()
+    };
+    let queue = Queue::create(&emulator, "payments", settings).await;
+    let function = bank
+        .function(&emulator)
+        .without_env(DECLARATION)
+        .deploy()
+        .await;
+    queue.send(&payment_to(0, "late")).await;
+    for number in 1..10 {
+        queue.send(&payment(number)).await;
+    }
+
+    function.map_with_defaults(&queue).await;
+    bank.assert_booked_once(1..10).await;
+    eventually("an error that names the variable", true, async || {
+        let lines = function.log_lines().await;
+        lines.iter().any(|line| line.contains(DECLARATION))
+    })
+    .await;
+    sqlx::query("INSERT INTO account (id, balance) VALUES ('late', 0)")
+        .execute(&mut bank.connection)
+        .await
+        .unwrap();
+    bank.assert_booked_once(0..10).await;
+    queue.wait_until_empty().await;
+    queue.assert_dead_letters([]).await;
 }

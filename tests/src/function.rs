@@ -39,6 +39,12 @@ impl FunctionBuilder {
         self
     }
 
+    /// Removes an environment variable.
+    pub fn without_env(mut self, name: &str) -> Self {
+        self.variables.remove(name);
+        self
+    }
+
     /// After which Lambda kills it; whole seconds, 8 by default.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -121,6 +127,14 @@ impl Function {
         if batch_size > 10 {
             input["MaximumBatchingWindowInSeconds"] = 1.into();
         }
+        self.emulator
+            .lambda(Method::POST, "event-source-mappings/", &input)
+            .await;
+    }
+
+    /// Maps the queue to the function with AWS's defaults, which ignore the function's response.
+    pub async fn map_with_defaults(&self, queue: &Queue) {
+        let input = json!({ "FunctionName": self.name, "EventSourceArn": queue.arn() });
         self.emulator
             .lambda(Method::POST, "event-source-mappings/", &input)
             .await;

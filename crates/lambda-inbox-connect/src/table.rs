@@ -74,6 +74,10 @@ table! {
         LAYOUT = "LAMBDA_INBOX_LAYOUT", Word("keyed or time-ordered"), default: "keyed";
     }
     "Consumers" {
+        /// Enable this if every SQS event source mapping of the function has
+        /// `ReportBatchItemFailures`. Otherwise, on Lambda,
+        /// [a failed message fails its whole batch](../guide/retries.md#partial-batch-responses).
+        REPORT_BATCH_ITEM_FAILURES = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES", SWITCH, default: "off";
         /// How many connections each execution environment holds, and so how many messages run at
         /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust
         /// library's default applies to each concurrent invocation, up to 32 connections in total.
@@ -205,7 +209,8 @@ table! {
         AWS_LAMBDA_MAX_CONCURRENCY = "AWS_LAMBDA_MAX_CONCURRENCY", NUMBER;
         /// Set by Lambda, and used to detect whether the code is running there.
         AWS_LAMBDA_RUNTIME_API = "AWS_LAMBDA_RUNTIME_API", Exact("a host and a port");
-        /// Set by Lambda. If it is set, the database login is prepared while the function starts.
+        /// Set by Lambda. If it is set, the database login is prepared while the function starts,
+        /// and `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` applies.
         AWS_LAMBDA_INITIALIZATION_TYPE = "AWS_LAMBDA_INITIALIZATION_TYPE", Exact("any value");
         /// The region to use if a URL or ARN does not include one.
         AWS_REGION = "AWS_REGION", Exact("a region");

@@ -2,6 +2,7 @@
 //! [`Outcome`](crate::Outcome) instead.
 
 use lambda_inbox_connect::chain;
+use lambda_inbox_connect::table::REPORT_BATCH_ITEM_FAILURES;
 use lambda_inbox_store::Consumer;
 use lambda_runtime::Diagnostic;
 
@@ -24,7 +25,7 @@ pub enum InboxError {
         /// What is wrong with the event.
         source: EventError,
     },
-    /// The database could not be used, and nothing is known to have committed.
+    /// The database could not be used, and no message can be acknowledged.
     #[error(
         "consumer {consumer}: the inbox's database cannot be used, so the whole batch will be \
          redelivered (this uses up one receive per message, so disable the event source mapping \
@@ -54,6 +55,21 @@ pub enum InboxError {
         /// The consumer.
         consumer: Consumer,
         /// The number of such records.
+        count: usize,
+    },
+    /// Some SQS messages need redelivery, and the deployment has not declared that Lambda reads
+    /// partial batch responses.
+    #[error(
+        "consumer {consumer}: {count} message(s) need redelivery, so the whole batch is retried \
+         and its committed messages will be skipped; to retry only the failed messages, enable \
+         ReportBatchItemFailures on the event source mapping, and then set \
+         {REPORT_BATCH_ITEM_FAILURES}=on"
+    )]
+    #[non_exhaustive]
+    PartialResponsesOff {
+        /// The consumer.
+        consumer: Consumer,
+        /// The number of such messages.
         count: usize,
     },
     /// Some records were not processed, and their event source can only retry the whole batch.
@@ -106,7 +122,9 @@ impl From<InboxError> for Diagnostic {
             InboxError::Outage { .. } => "LambdaInbox.DatabaseOutage",
             InboxError::Fifo { .. } => "LambdaInbox.FifoNeedsSingleMessages",
             InboxError::Unidentified { .. } => "LambdaInbox.RecordWithoutMessageId",
-            InboxError::Incomplete { .. } => "LambdaInbox.Incomplete",
+            InboxError::PartialResponsesOff { .. } | InboxError::Incomplete { .. } => {
+                "LambdaInbox.Incomplete"
+            }
             InboxError::NoSource { .. } => "LambdaInbox.NoSource",
         };
         Self {

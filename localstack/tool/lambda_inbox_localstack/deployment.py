@@ -104,7 +104,10 @@ def start_functions(template: Template) -> None:
         function = mapping["FunctionArn"].split(":")[6]
         consumers.add(function)
         if ":sqs:" in mapping.get("EventSourceArn", "") and not mapping.get("FunctionResponseTypes"):
-            say(f"warning: Lambda deletes the failed messages of {function}. Add FunctionResponseTypes: [ReportBatchItemFailures].")
+            say(
+                f"warning: Lambda ignores the responses of {function}, so a failed message retries its whole batch, or is deleted if "
+                "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES is on. Add FunctionResponseTypes: [ReportBatchItemFailures]."
+            )
     if not consumers:
         if "Custom::RemoteStack" in str(template):
             raise Failure("no function consumes a queue. If the consumer is in a nested stack, that stack must be a local file.")

@@ -1,8 +1,8 @@
 const { createInbox } = require('lambda-inbox');
+const { databaseConfig } = require('lambda-inbox/connect');
 const { Pool } = require('pg');
 
-if (!process.env.DATABASE_URL) throw new Error('DATABASE_URL is not set');
-const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }));
+const inbox = createInbox('payments', new Pool(databaseConfig())); // databaseConfig reads DATABASE_URL
 
 exports.handler = inbox.handler(async (message, tx) => {
   const { account, amount } = message.body;

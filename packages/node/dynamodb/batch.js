@@ -11,7 +11,7 @@ const { nameOf } = require('../core/key/expiring');
 const { RESERVE_MS, isOpen, read } = require('../core/record/messages');
 const { applyBackoff } = require('../core/pause/retry');
 const { count, report, warnAboutNilIds } = require('../core/batch/report');
-const { partialBatchResponse } = require('../core/batch/response');
+const { sqsResponse } = require('../core/batch/response');
 const { reason } = require('../core/ground/errors');
 const { postpone } = require('../core/batch/turns');
 const { ifInboxCommits } = require('../core/outcome/verdict');
@@ -97,7 +97,7 @@ class Batch {
       if (messages.every(isOpen)) throw outage;
       log('error', outage.message);
     }
-    return partialBatchResponse(judged);
+    return sqsResponse(settings.consumer, judged);
   }
 
   /** @param {Message[]} messages */

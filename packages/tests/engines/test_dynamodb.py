@@ -46,12 +46,12 @@ def one_of_each_language(function):
 class OnDynamoDB(Function):
     """A process of dynamodb.js or dynamodb.py, with a table of keys of its own."""
 
-    def __init__(self, language, client, database):
+    def __init__(self, language, client, database, more_variables=None):
         self.language, self.client, self.database, self.url, self.table = language, client, database, database.url, uuid.uuid4().hex
         create_table(self.url, self.table)
         variables = {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables(self.url)
         variables |= {"AWS_ENDPOINT_URL_DYNAMODB": self.url, "AWS_LAMBDA_LOG_LEVEL": "debug", "LAMBDA_INBOX_DYNAMODB_TABLE": self.table}
-        self.consumer = Consumer(language, client, "", function="payments", program="dynamodb", variables=variables)
+        self.consumer = Consumer(language, client, "", function="payments", program="dynamodb", variables=variables | (more_variables or {}))
 
     def invoke(self, event, still_clock=True, **setup):
         """On the real clock, the package would repeat a request that the emulator answers slowly."""
@@ -98,6 +98,16 @@ class DynamoDB(unittest.TestCase):
         create_table(database.url, "effects")
         cls.functions = [OnDynamoDB(*client, database) for client in cls.clients]
         cls.addClassCleanup(lambda: [function.stop() for function in cls.functions])
+
+    @for_each(only=one_of_each_language)
+    def test_a_failed_message_fails_the_invocation_if_lambda_may_ignore_the_response(self, like):
+        function = OnDynamoDB(like.language, like.client, like.database, {"AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand"})
+        self.addCleanup(function.stop)
+        function.forget()
+        first, second = message(amount=1), message(amount=1)
+        self.assertIn("need redelivery", function.invoke({"Records": [first, second | {"body": "<order/>"}]})["error"])
+        self.assertEqual(function.outcomes(*received(3, first, second)), ["duplicate", "processed"])
+        self.assertEqual(function.effects(first, second), [1, 1])
 
     @for_each
     def test_each_answer_of_dynamodb_has_its_outcome(self, function):

@@ -12,6 +12,7 @@ mod support;
 mod emulator;
 mod kill;
 mod log;
+mod responses;
 mod rotation;
 mod shared_name;
 mod size;

@@ -35,6 +35,9 @@ pub(super) struct Target {
     /// Whether the function has `LAMBDA_INBOX_PROBES=on`. An error means that its variables could
     /// not be read.
     pub(super) probes_enabled: Result<bool, Problem>,
+    /// Whether the function has `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on`, if its variables
+    /// could be read.
+    declares_partial_responses: Option<bool>,
     pub(super) is_on_dynamodb: bool,
     pub(super) is_on_redis: bool,
     /// The function's database, as returned by [`configured_database`].
@@ -90,6 +93,9 @@ impl Target {
         Ok(Self {
             name: function_name(&arn).to_owned(),
             queue_arn: queue_of(&mapping).to_owned(),
+            declares_partial_responses: environment
+                .declares_partial_responses()
+                .filter(|_| variables_error.is_none()),
             probes_enabled: variables_error.map_or(Ok(is_on), Err),
             is_on_dynamodb: environment.has_dynamodb_table(),
             is_on_redis: environment.has_redis_url(),
@@ -130,17 +136,34 @@ impl Target {
         aws_sdk_cloudwatch::Client::new(&aws_config(self.region.clone(), "CLOUDWATCH"))
     }
 
-    /// Checks that the mapping has `ReportBatchItemFailures` enabled.
+    /// Checks that the mapping has `ReportBatchItemFailures` enabled, and that the function's
+    /// environment declares it.
     pub(super) fn check_report_batch_item_failures(&self) -> CheckResult {
+        let variable = table::REPORT_BATCH_ITEM_FAILURES;
         let types = self.mapping.function_response_types();
-        match types.contains(&FunctionResponseType::ReportBatchItemFailures) {
-            true => Ok(format!(
+        let is_enabled = types.contains(&FunctionResponseType::ReportBatchItemFailures);
+        let enable = self.update_command("--function-response-types ReportBatchItemFailures");
+        let declare = format!("set {variable}=on in the environment of {}", self.name);
+        match (is_enabled, self.declares_partial_responses) {
+            (true, Some(false)) => Err(Problem::failed(
+                format!(
+                    "ReportBatchItemFailures is enabled, but {variable} is not on, so one failed message fails its whole batch."
+                ),
+                format!("Once all of its SQS mappings have that setting, {declare}."),
+            )),
+            (true, _) => Ok(format!(
                 "ReportBatchItemFailures is enabled for {}.",
                 self.queue_name()
             )),
-            false => Err(Problem::failed(
-                "ReportBatchItemFailures is off, so Lambda deletes failed messages.",
-                self.update_command("--function-response-types ReportBatchItemFailures"),
+            (false, Some(false)) => Err(Problem::failed(
+                "ReportBatchItemFailures is off, so one failed message fails its whole batch.",
+                format!("{enable}   # and then {declare}"),
+            )),
+            (false, _) => Err(Problem::failed(
+                format!(
+                    "ReportBatchItemFailures is off, so with {variable}=on, Lambda deletes failed messages."
+                ),
+                enable,
             )),
         }
     }

@@ -308,7 +308,7 @@ async fn verify_does_not_take_hidden_variables_for_missing_ones() {
 #[tokio::test]
 async fn verify_names_a_denied_invoke_and_counts_each_check_once() {
     let aws = account(&["gone"]).await;
-    let variables = json!({"LAMBDA_INBOX_PROBES": "on", "LAMBDA_INBOX_MISMATCH_POLICY": "skip"});
+    let variables = json!({"LAMBDA_INBOX_PROBES": "on", "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES": "on", "LAMBDA_INBOX_MISMATCH_POLICY": "skip"});
     let function =
         json!({"FunctionName": "ship", "Timeout": 10, "Environment": {"Variables": variables}});
     answer(

@@ -151,7 +151,7 @@ fn without_the_library_there_is_no_word_of_it() {
     let ours = before(
         &text,
         "Timeout",
-        "Environment: { Variables: { LAMBDA_INBOX_SCHEMA: post } }",
+        "Environment: { Variables: { LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true } }",
     );
     let (plain, ours) = (check(&text).text, check(&ours).text);
     for word in ["key", "prune", "database", "inbox"] {

@@ -25,6 +25,7 @@ const SHOP: &str = "Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_DYNAMODB_TABLE: !Ref Keys
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true
           LAMBDA_INBOX_RETENTION: 14d
           LAMBDA_INBOX_DB_TLS: disable
       Events:

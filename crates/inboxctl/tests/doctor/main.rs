@@ -15,6 +15,7 @@ mod faults;
 mod folder;
 mod notifications;
 mod output;
+mod partial_responses;
 mod prune;
 mod readers;
 mod redis;

@@ -60,14 +60,17 @@ Resources:
     Type: AWS::Serverless::Function
     Properties:
       LoggingConfig: {{ LogFormat: JSON, ApplicationLogLevel: !Ref Level }}
-      Environment: {{ Variables: {{ {variable}: parcels }} }}
+      Environment: {{ Variables: {{ {variable}: true }} }}
       Events:
         In:
           Type: SQS
           Properties: {{ Queue: 'arn:aws:sqs:eu-west-1:111122223333:parcels', FunctionResponseTypes: [ReportBatchItemFailures] }}"
         )
     };
-    for (variable, expected) in [("LAMBDA_INBOX_SCHEMA", &[DROPPED][..]), ("TABLE", &[])] {
+    for (variable, expected) in [
+        ("LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES", &[DROPPED][..]),
+        ("TABLE", &[]),
+    ] {
         let said = Folder::of(&template(variable)).run("t.yaml --json --parameter Level=WARN");
         assert_eq!(said.found(), expected, "{variable}");
     }

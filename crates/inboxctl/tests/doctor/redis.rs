@@ -25,6 +25,7 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_REDIS_URL: !Sub 'rediss://:${Password}@${Keys.PrimaryEndPoint.Address}:6379'
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true
           LAMBDA_INBOX_RETENTION: 14d
           LAMBDA_INBOX_DB_TLS: disable
           LAMBDA_INBOX_DB_HOST: a.proxy-b.eu-west-1.rds.amazonaws.com

@@ -26,6 +26,8 @@ Resources:
     Type: AWS::Serverless::Function
     Properties:
       FunctionName: !Sub "${AWS::StackName}-consumer"
+      Environment:
+        Variables: { LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" }
       Events:
         Messages:
           Type: SQS

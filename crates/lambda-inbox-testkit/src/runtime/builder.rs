@@ -42,7 +42,7 @@ impl LocalRuntimeBuilder {
     }
 
     /// Sets an environment variable, which overrides any earlier value and the variables that
-    /// Lambda sets.
+    /// Lambda sets. `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` is `on` unless you override it.
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
         self.variables.push((name.into(), value.into()));
         self
@@ -108,6 +108,8 @@ impl LocalRuntimeBuilder {
             .envs(inherited)
             .envs(reserved)
             .env("LAMBDA_TASK_ROOT", task_root)
+            // The simulated queue reads partial batch responses by default.
+            .env("LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES", "on")
             .envs(self.variables.clone());
         command
     }

@@ -29,6 +29,7 @@ use crate::error::{InboxError, Outage};
 use crate::metrics;
 use crate::outbox::Published;
 use crate::outcome::Verdict;
+use crate::process::may_report_failures;
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -98,9 +99,11 @@ impl Batch {
     }
 
     /// Returns whether the engine must look up all keys before it runs any handler, and pass the
-    /// results to [`acknowledge_duplicates_first`](Self::acknowledge_duplicates_first).
+    /// results to [`acknowledge_duplicates_first`](Self::acknowledge_duplicates_first). That is
+    /// useless without a partial batch response, because a postponed record fails the invocation.
     pub(crate) fn needs_lookup_first(&self) -> bool {
-        turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
+        may_report_failures()
+            && turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
     }
 
     /// Marks records as duplicates if an earlier delivery has already finished them. The other
@@ -254,8 +257,8 @@ impl Batch {
     /// # Errors
     /// - [`InboxError::Unidentified`] if a record has no message id. The response could not list
     ///   that record, so Lambda would delete it.
-    /// - [`InboxError::Outage`] if the database was unusable, no record committed, and the policy
-    ///   is [`OutagePolicy::FailInvocation`].
+    /// - [`InboxError::Outage`] if the database was unusable, no record can be acknowledged, and
+    ///   the policy is [`OutagePolicy::FailInvocation`].
     pub(crate) fn check_invocation(&self) -> Result<(), InboxError> {
         let consumer = self.settings.consumer.clone();
         let without_id = self.records.iter().filter(|record| record.id().is_none());
@@ -263,9 +266,10 @@ impl Batch {
         if count > 0 {
             return Err(InboxError::Unidentified { consumer, count });
         }
+        let can_acknowledge_some = !self.is_from_sqs() || may_report_failures();
         if let Some(outage) = self.verdicts().find(|verdict| verdict.is_outage())
             && self.settings.outage_policy == OutagePolicy::FailInvocation
-            && !self.records.iter().any(Record::is_committed)
+            && !(can_acknowledge_some && self.records.iter().any(Record::is_committed))
         {
             metrics::increment(metrics::OUTAGES, consumer.as_str());
             let source = Outage(outage.reason.clone().unwrap_or_default().into_owned());

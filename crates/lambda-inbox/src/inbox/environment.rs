@@ -73,6 +73,8 @@ pub(crate) fn builder(
         let feature = setting.feature;
         return Err(DatabaseEnvError::NotBuiltIn { variable, feature }.into());
     }
+    // This only validates the variable, which `process::may_report_failures` reads.
+    env.get(REPORT_BATCH_ITEM_FAILURES, switch)?;
     Ok(InboxBuilder {
         table: Table {
             schema: env.or_default(SCHEMA).parse()?,

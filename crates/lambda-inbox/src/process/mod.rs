@@ -6,6 +6,7 @@ pub(crate) mod log;
 #[cfg(feature = "poll")]
 pub(crate) mod stop;
 
+use lambda_inbox_connect::table::{AWS_LAMBDA_INITIALIZATION_TYPE, REPORT_BATCH_ITEM_FAILURES};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 static EVENT_FILE_MODE: AtomicBool = AtomicBool::new(false);
@@ -18,6 +19,14 @@ pub(crate) fn is_event_file_mode() -> bool {
 /// Makes [`is_event_file_mode`] return `true` for the rest of the process's life.
 pub(crate) fn enable_event_file_mode() {
     EVENT_FILE_MODE.store(true, Relaxed);
+}
+
+/// Returns whether a response may list failed SQS messages. Lambda ignores that list and deletes
+/// them unless the event source mapping has `ReportBatchItemFailures`. The event does not reveal
+/// that setting, so the deployment must declare it, even if the inbox is configured in code.
+pub(crate) fn may_report_failures() -> bool {
+    AWS_LAMBDA_INITIALIZATION_TYPE.in_env().is_none()
+        || REPORT_BATCH_ITEM_FAILURES.in_env().as_deref() == Some("on")
 }
 
 /// Returns the URL of the queue that this process is configured to poll. It is always `None` on

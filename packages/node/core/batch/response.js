@@ -1,9 +1,25 @@
 'use strict';
 
 const { isOpen } = require('../record/messages');
+const { mayReportFailures } = require('../settings');
 
 /** @import { Response } from '../../index.js' */
 /** @import { Judged } from '../outcome/outcomes.js' */
+
+/**
+ * The response to an SQS event. Throws if a message needs redelivery and Lambda might ignore the response.
+ * @type {(consumer: string, judged: Judged[]) => Response}
+ */
+function sqsResponse(consumer, judged) {
+  const response = partialBatchResponse(judged);
+  const count = response.batchItemFailures.length;
+  if (!count || mayReportFailures()) return response;
+  const text =
+    `consumer ${consumer}: ${count} message(s) need redelivery, so the whole batch is retried and its committed messages will be ` +
+    'skipped; to retry only the failed messages, enable ReportBatchItemFailures on the event source mapping, and then set ' +
+    'LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on';
+  throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
+}
 
 /**
  * Names the messages that SQS must deliver again.
@@ -22,4 +38,4 @@ function partialBatchResponse(judged) {
   return response;
 }
 
-module.exports = { partialBatchResponse };
+module.exports = { partialBatchResponse, sqsResponse };

@@ -5,6 +5,7 @@
 
 const { POSTPONED } = require('../outcome/verdict');
 const { RESERVE_MS, isSuspect, receivesOf } = require('../record/messages');
+const { mayReportFailures } = require('../settings');
 
 /** @import { Message } from '../record/messages.js' */
 
@@ -128,11 +129,12 @@ function messagesToPostpone(messages) {
 }
 
 /**
- * Marks the messages that `messagesToPostpone` names, and warns of them.
+ * Marks the messages that `messagesToPostpone` names, and warns of them. That is useless without a partial batch response, because a
+ * postponed message fails the invocation.
  * @type {(messages: Message[], log: import('../ground/log.js').Log) => void}
  */
 function postpone(messages, log) {
-  const postponed = messagesToPostpone(messages);
+  const postponed = mayReportFailures() ? messagesToPostpone(messages) : [];
   for (const message of postponed) message.state.postpone();
   if (postponed.length) log('warn', `postponed ${postponed.length} redelivered message(s), ${POSTPONED}`);
 }

@@ -5,6 +5,7 @@
 const { Lanes } = require('../batch/lanes');
 const { count, report, warnAboutNilIds } = require('../batch/report');
 const { isReadOnly } = require('../ground/errors');
+const { mayReportFailures } = require('../settings');
 const { checkDeployment } = require('./checks');
 const { findDuplicates, queryWithRetry } = require('./look-up');
 
@@ -102,7 +103,10 @@ class PostgresEngine {
     const attempts = messages.map(({ state }) => state.attempt);
     const outage = attempts.find((attempt) => attempt?.obstacle?.isOutage || isReadOnly(attempt?.claimError));
     // A stream cannot acknowledge individual records, so its skipped duplicates do not count.
-    const madeProgress = messages.some(({ state, item: streamRecord }) => state.isDone && (!streamRecord || state.attempt));
+    // Without a partial batch response, neither can SQS.
+    const madeProgress = messages.some(
+      ({ state, item: streamRecord }) => state.isDone && (streamRecord ? state.attempt : mayReportFailures()),
+    );
     if (!outage || madeProgress) return;
     count(this.invocation.consumer, ['outages']);
     // `form` has the steps in which `createInbox` and `exactlyOnce` differ.

@@ -6,7 +6,9 @@ use super::fix_target::FixTarget;
 use super::key_table::KeyTable;
 use super::setting::Setting;
 use lambda_inbox_connect::facts::{INVOCATIONS_PER_POLLER, MAXIMUM_POLLERS_DEFAULT};
-use lambda_inbox_connect::table::{DYNAMODB_TABLE, REDIS_URL, RETENTION};
+use lambda_inbox_connect::table::{
+    DYNAMODB_TABLE, REDIS_URL, REPORT_BATCH_ITEM_FAILURES, RETENTION,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -265,6 +267,13 @@ impl Environment {
     /// Returns whether `LAMBDA_INBOX_DYNAMODB_TABLE` is set.
     pub(crate) fn has_dynamodb_table(&self) -> bool {
         self.variables.contains_key(DYNAMODB_TABLE.name)
+    }
+
+    /// Returns whether `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` is on, if that is known.
+    pub(crate) fn declares_partial_responses(&self) -> Option<bool> {
+        // The Node and Python packages also accept `yes` and `1`.
+        let value = self.get(REPORT_BATCH_ITEM_FAILURES.name).or("off")?;
+        Some(["on", "yes", "1"].contains(&value))
     }
 
     pub(crate) fn get(&self, name: &str) -> Setting<&str> {

@@ -12,6 +12,7 @@ pub(crate) mod dynamodb;
 mod fix;
 mod keys;
 pub(crate) mod notifications;
+mod partial_responses;
 mod readers;
 mod receives;
 pub(crate) mod redis;
@@ -35,8 +36,8 @@ use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::{Mapping, UnknownEvent};
 use crate::doctor::model::setting::Setting;
 use crate::doctor::model::stream::StreamMapping;
-use fix::{ENABLE, REPORT_BATCH_ITEM_FAILURES};
-use lambda_inbox_connect::table::RETENTION;
+use fix::ENABLE;
+use lambda_inbox_connect::table::{REPORT_BATCH_ITEM_FAILURES, RETENTION};
 
 /// Checks the deployments, and returns the findings together with what could not be checked.
 ///
@@ -61,7 +62,8 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
         .collect();
     for mapping in mappings() {
         let rules = [
-            partial_responses_off,
+            partial_responses::off,
+            partial_responses::undeclared,
             mapping_problem,
             mapping_disabled,
             filter_deletes_messages,
@@ -122,9 +124,8 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
     report
 }
 
-/// Returns a `not_checked` line for each TLS, pooler or key retention variable that a rule needs
-/// but whose value is unknown. A function whose entire environment is unreadable is reported by the
-/// code in `input/`.
+/// Returns a `not_checked` line for each variable that a rule needs but whose value is unknown. A
+/// function whose entire environment is unreadable is reported by the code in `input/`.
 fn unknown_variables(mapping: &Mapping) -> Vec<String> {
     let function = &mapping.function;
     let mut names = Vec::new();
@@ -137,6 +138,9 @@ fn unknown_variables(mapping: &Mapping) -> Vec<String> {
         );
     } else if function.is_on_redis_or_dynamodb() && function.key_retention().is_none() {
         names.push(RETENTION.name);
+    }
+    if function.has_inbox() && function.environment.declares_partial_responses().is_none() {
+        names.push(REPORT_BATCH_ITEM_FAILURES.name);
     }
     let hint = "its value is unknown or invalid; pass --parameter, or check the deployed function";
     let line = |name| format!("{name} of {}: {hint}", function.name);
@@ -195,42 +199,6 @@ fn mapping_problem(mapping: &Mapping) -> Option<Finding> {
         seen: format!("Lambda reports \"{problem}\""),
         why: "As long as this lasts, records wait in the source. Those that expire meanwhile are lost.".to_owned(),
         fix: fix.to_owned(),
-    })
-}
-
-/// Reports a mapping without `ReportBatchItemFailures`. Lambda then treats every response as a
-/// success, and the consequences depend on the function's code.
-fn partial_responses_off(mapping: &Mapping) -> Option<Finding> {
-    let function = &mapping.function;
-    let mut severity = Severity::Error;
-    let mut fix = mapping.fix_target.snippet(&REPORT_BATCH_ITEM_FAILURES, "");
-    let why = if function.has_inbox() || function.returns_batch_item_failures == Some(true) {
-        "The function returns a list of the messages that failed, but Lambda ignores the list and deletes them, so they are lost.".to_owned()
-    } else {
-        if function.returns_batch_item_failures.is_some() {
-            severity = Severity::Warning;
-        }
-        let is_cdk = matches!(mapping.fix_target, FixTarget::Cdk(..));
-        fix += if is_cdk { "\n//" } else { "\n#" };
-        fix += r#" If the handler throws: catch each message's error, and return {"batchItemFailures": [{"itemIdentifier": messageId}]}"#;
-        let if_it_throws = match mapping.batch_size {
-            Some(1) => "With batches of one, a message is retried only if the function throws",
-            _ => {
-                "If one message makes the function throw, Lambda retries the whole batch, so the messages that succeeded run twice"
-            }
-        };
-        format!(
-            "{if_it_throws}. If it returns batchItemFailures, Lambda ignores the list and deletes the failed messages."
-        )
-    };
-    (!mapping.reports_batch_item_failures?).then(|| Finding {
-        severity,
-        code: "partial-responses-off",
-        subject: mapping.subject(),
-        location: mapping.declaration.locate("FunctionResponseTypes"),
-        seen: "FunctionResponseTypes lacks ReportBatchItemFailures.".to_owned(),
-        why,
-        fix,
     })
 }
 

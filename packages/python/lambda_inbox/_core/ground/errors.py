@@ -180,7 +180,7 @@ class Duplicate(Exception):
 
 
 class Incomplete(Exception):
-    """Raised when a stream or broker record has not finished. Let it reach Lambda, or the failed records are lost."""
+    """Raised when a record has not finished, and no response can say so. Let it reach Lambda, or the failed records are lost."""
 
 
 class Unconfirmed(ConnectionError):
