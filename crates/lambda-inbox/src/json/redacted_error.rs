@@ -5,6 +5,7 @@
 //! second time, with an error type that keeps only what comes from the application's code: field
 //! names and expected types.
 
+use super::invalid_field;
 use serde::de::value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, Error, Expected, IntoDeserializer, MapAccess,
@@ -24,10 +25,15 @@ pub(crate) fn describe_error<T: DeserializeOwned>(body: &str, error: &serde_json
         Category::Eof => "the text ends too early".to_owned(),
         Category::Syntax | Category::Io => "not valid JSON".to_owned(),
         Category::Data => {
-            let value = serde_json::from_str(body).unwrap_or_default();
-            match T::deserialize(RedactingDeserializer(value)) {
-                Ok(_) => GENERIC_PROBLEM.to_owned(),
-                Err(redacted) => redacted.to_string(),
+            let error_of = |value| T::deserialize(RedactingDeserializer(value)).err();
+            let Some(error) = error_of(serde_json::from_str(body).unwrap_or_default()) else {
+                return GENERIC_PROBLEM.to_owned();
+            };
+            let problem_of = |value| error_of(value).map(|error| error.problem);
+            let path = invalid_field::find(body, &error.problem, &problem_of);
+            match path.len() > error.fields.len() {
+                true => format!("field `{}`: {}", path.join("."), error.problem),
+                false => error.to_string(),
             }
         }
     }
@@ -305,11 +311,11 @@ mod tests {
         for (body, expected) in [
             (
                 r#"{"type":"secret","id":1}"#,
-                "expected one of `confirmed`, `cancelled`",
+                "field `type`: expected one of `confirmed`, `cancelled`",
             ),
             (
                 r#"{"type":"confirmed","id":"gift, expected secret at line 3"}"#,
-                "expected u64",
+                "field `id`: expected u64",
             ),
             (r#"{"id":4111}"#, "field `type` is missing"),
         ] {
@@ -319,6 +325,33 @@ mod tests {
             why::<Empty>(r#"{"a, expected secret":1}"#),
             "has a field besides ``"
         );
+    }
+
+    #[test]
+    fn a_field_behind_a_tag_or_flatten_is_named_but_the_key_of_a_map_is_not() {
+        #[derive(Debug, Deserialize)]
+        #[serde(tag = "action")]
+        #[expect(dead_code, reason = "only its decoding matters")]
+        enum Change {
+            Placed {
+                order: Order,
+                tip: Option<u64>,
+                #[serde(flatten)]
+                others: HashMap<String, u64>,
+            },
+        }
+        for (fields, expected) in [
+            (r#""order":{"amount":"secret"}"#, "field `order.amount`: "),
+            (r#""order":{"amount":1},"tip":"secret""#, "field `tip`: "),
+            (
+                r#""order":{"amount":1,"prices":{"secret":null}}"#,
+                "field `order.prices`: ",
+            ),
+            (r#""order":{"amount":1},"secret":"4111""#, ""),
+        ] {
+            let body = format!(r#"{{"action":"Placed",{fields}}}"#);
+            assert_eq!(why::<Change>(&body), format!("{expected}expected u64"));
+        }
     }
 
     #[test]
