@@ -177,7 +177,10 @@ class Operate(Case):
         message_id = self.fill_the_dlq(engineer.project, key, earlier)
 
         section = engineer.section_of("DeadLettersAlarm")
-        self.assertIn('"ApproximateNumberOfMessages": "2"', engineer.run(section, 'waiting "$DeadLetterQueueUrl"'))
+        redrive = "--key message-id" if can_explain else "--key other"
+        preview = engineer.run(section, redrive)
+        self.assertIn("2 would be redriven", preview)
+        self.assertRegex(preview, f"(?s)1 failed: .*accounts_are_frozen.*example: {key}" if can_explain else "2 reason not looked up")
         self.assertRegex(engineer.run("Find the cause", "logs "), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
         if can_explain:
             explained = engineer.run("Find the cause", "inboxctl explain", {"order-7": key})
@@ -190,10 +193,8 @@ class Operate(Case):
         engineer.run("Pause and resume", " --enabled")
         self.assertIn(" 0 failed", engineer.run("Pause and resume", "inboxctl verify", {"verify": "verify --yes"}))
 
-        self.assertIn("2 would be redriven", engineer.run(section, "--key other"))
-        self.assertIn(f"\tfailed\t{key}\n", engineer.run(section, "logs outcome"))
         self.assertEqual(query("SELECT FROM payment WHERE id = %s", key), [])
-        engineer.run(section, "--key other", {"--dry-run": "--yes"})
+        engineer.run(section, redrive, {"--dry-run": "--yes"})
         self.wait_for(consumer, "The processing of the redriven messages", lambda: is_empty(self.arn("QueueUrl")))
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
         self.assertEqual(query("SELECT id FROM payment WHERE id IN (%s, %s) ORDER BY id", earlier, key), [(earlier,), (key,)])

@@ -4,7 +4,7 @@ use lambda_inbox_store::Fingerprint;
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::proxy::Proxy;
 use lambda_inbox_tests::bank::{Bank, payment};
-use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, inboxctl};
+use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, inboxctl, run_inboxctl};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -190,8 +190,12 @@ async fn queues_that_were_swapped_are_refused() {
     let test = Redrive::new().await;
     test.queue.send(&payment(1)).await;
     let (from, to) = (test.queue.url(), test.queue.dead_letters_url());
-    let swapped = json!({ "redrive": { "from": from, "to": to, "consumer": "payments" } });
-    let refused = test.operate.invoke(&swapped).await.unwrap_err();
-    assert!(refused.to_string().contains("swap"), "{refused}");
+    let command = format!(
+        "redrive --from {from} --to {to} --consumer payments --yes --function {}",
+        test.operate.name()
+    );
+    let refused = run_inboxctl(&Vec::from_iter(command.split(' ')), &[]).await;
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(said.contains("swap"), "{said}");
     assert_eq!(test.queue.depth().await, 1);
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // In helpers too, which Clippy does not take for tests.
 
+mod on_call;
 mod redrive;
 mod streams;
 

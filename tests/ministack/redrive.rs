@@ -1,7 +1,7 @@
 //! No letter of a FIFO queue goes back before an earlier one of its group, however long the redrive takes.
 
 use lambda_inbox_tests::bank::Bank;
-use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, inboxctl};
+use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, run_inboxctl};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -89,17 +89,17 @@ async fn a_group_that_was_left_stays_left_when_its_letters_show_again_and_in_the
     let (sqs, was_hurried) = hurried_sqs().await;
     let operate = Function::builder(&emulator, "lambda-inbox-operate")
         .env("DATABASE_URL", bank.database.url())
-        .env("AWS_ENDPOINT_URL_SQS", sqs)
         .timeout(Duration::from_secs(60))
         .deploy()
         .await;
     let command = format!(
-        "redrive --from {from} --to {to} --consumer payments --key message-id --yes --function {}",
+        "redrive --from {from} --to {to} --consumer payments --key message-id --yes --json --function {}",
         operate.name()
     );
     let command: Vec<&str> = command.split(' ').collect();
     for expected in [[9, 4], [2, 2]] {
-        let answer = inboxctl(&command).await;
+        let output = run_inboxctl(&command, &[("AWS_ENDPOINT_URL_SQS", &sqs)]).await;
+        let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!([&answer["sent"], &answer["left"]], expected, "{answer}");
     }
     assert!(was_hurried.load(Ordering::SeqCst));

@@ -4,7 +4,7 @@
 //! function instead, which can reach a database in a private network.
 
 use crate::aws::{ATTEMPTS_MAX, INITIAL_BACKOFF, preload_credentials};
-use crate::print::escape_strings;
+use crate::print::{escape_strings, shell_quote_if_needed};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
@@ -15,7 +15,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
-use lambda_inbox_functions::{self as functions, calls, examine, inspect, overview, parked};
+use lambda_inbox_functions::{
+    self as functions, calls, examine, inspect, overview, parked, redrive,
+};
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -36,7 +38,7 @@ pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 pub(crate) const EXIT_FAILURE: u8 = 3;
 
 /// Options that all commands accept. The help shows them only where they have an effect.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct Common {
     /// Run the command in this Lambda function, instead of connecting to DATABASE_URL
     #[arg(
@@ -83,7 +85,7 @@ calls! {
     inspect::StatusRequest, FunctionKind::Operate("status") => inspect::Status;
     inspect::FailuresRequest, FunctionKind::Operate("failures") => inspect::Failures;
     inspect::Forget, FunctionKind::Operate("forget") => inspect::Forgotten;
-    functions::RedriveInput, FunctionKind::Operate("redrive") => functions::Redriven;
+    redrive::Lookup, FunctionKind::Operate("lookup") => redrive::LookupAnswer;
     functions::Reopen, FunctionKind::Operate("reopen") => functions::Reopened;
     functions::Relay, FunctionKind::Operate("relay") => functions::RelayAnswer;
     functions::OutboxCommand, FunctionKind::Operate("outbox") => functions::OutboxAnswer;
@@ -94,7 +96,28 @@ calls! {
     functions::Migrate, FunctionKind::Migrate => functions::MigrateReport;
 }
 
+/// The commands that `--function` runs in the operate function.
+const OPERATE_COMMANDS: [&str; 8] = [
+    "calls", "explain", "failures", "outbox", "parked", "redrive", "relay", "status",
+];
+
 impl Common {
+    /// Adds `--function` to the commands that `advice` suggests, if this command has that option,
+    /// because they cannot reach the database without it either.
+    pub(crate) fn with_function(&self, advice: &str) -> String {
+        let Some(name) = self.function.as_deref().map(shell_quote_if_needed) else {
+            return advice.to_owned();
+        };
+        OPERATE_COMMANDS
+            .iter()
+            .fold(advice.to_owned(), |text, command| {
+                text.replace(
+                    &format!("inboxctl {command}"),
+                    &format!("inboxctl --function {name} {command}"),
+                )
+            })
+    }
+
     /// Runs a command in the Lambda function that `--function` names, or in this process if that
     /// option is not set. Unless `--json` is set, the strings in the response are escaped for the
     /// terminal.
@@ -306,7 +329,10 @@ pub(crate) async fn invoke(
             }
             code if !NOT_READY_CODES.contains(&code) => return Err(error.into()),
             _ if started_at.elapsed() > READY_TIMEOUT => {
-                let fix = "`aws lambda get-function-configuration` shows why";
+                let fix = format!(
+                    "`aws lambda get-function-configuration --function-name {}` shows why",
+                    shell_quote_if_needed(name)
+                );
                 return Err(
                     format!("the function {name} is still not ready ({reason}): {fix}").into(),
                 );

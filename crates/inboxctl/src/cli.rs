@@ -16,7 +16,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
-use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, RedriveInput, Reopen};
+use lambda_inbox_functions::redrive::Redrive;
+use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
 use lambda_inbox_store::{citus_script, migration_script};
 use std::process::ExitCode;
 
@@ -69,6 +70,9 @@ impl Cli {
                     ("verify", "function") => Some(visible.help(
                         "The optional lambda-inbox-operate function (not the consumer), which is used to check the database",
                     )),
+                    ("redrive", "function") => Some(visible.help(
+                        "Read the database through this operate function; this machine still moves the messages",
+                    )),
                     _ => Some(visible),
                 }
             });
@@ -116,11 +120,11 @@ pub(crate) enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Move DLQ messages back to their queue, without processing any twice
+    /// Show why messages are in the DLQ, and move them back without processing any twice
     #[command(after_help = redis::insert_before_examples(redrive::HELP, redis::REDRIVE_HELP))]
     Redrive {
         #[command(flatten)]
-        command: RedriveInput,
+        command: Redrive,
         /// Redrive only the message with this MessageId; can be repeated
         #[arg(long, value_name = "ID")]
         only: Vec<String>,

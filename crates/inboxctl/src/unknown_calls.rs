@@ -25,9 +25,10 @@ pub(crate) async fn print_note(common: &Common, consumer: Option<&str>) {
     {
         eprintln!(
             "note: calls{} with an unknown outcome: {}. Unless a call has a check, its message \
-             fails until you resolve it; see `inboxctl calls`",
+             fails until you resolve it; see `{}`",
             of_consumer(consumer),
-            format_count(count)
+            format_count(count),
+            common.with_function("inboxctl calls")
         );
     }
 }

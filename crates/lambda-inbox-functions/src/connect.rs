@@ -107,19 +107,6 @@ async fn await_setup_query<T>(
         .map_err(ConnectError::Driver)
 }
 
-/// Returns whether the keys are stored in DynamoDB or Redis instead of Postgres. That is the case
-/// if a DynamoDB table is configured, or if a Redis server is configured and Postgres is not.
-#[cfg(feature = "sqs")]
-pub(crate) fn uses_dynamodb_or_redis() -> bool {
-    use lambda_inbox_connect::table::{DATABASE_URL, DB_HOST, DYNAMODB_TABLE, REDIS_URL};
-    let postgres_settings = [DATABASE_URL, DB_HOST, DB_SECRET_ARN];
-    DYNAMODB_TABLE.in_env().is_some()
-        || REDIS_URL.in_env().is_some()
-            && postgres_settings
-                .iter()
-                .all(|setting| setting.in_env().is_none())
-}
-
 /// The error for a failure to connect to the database.
 #[derive(thiserror::Error)]
 #[non_exhaustive]

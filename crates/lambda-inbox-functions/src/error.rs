@@ -91,13 +91,18 @@ pub enum FunctionError {
     /// A role could not be created or granted its privileges.
     #[error("the tables were migrated, but the roles could not be set up")]
     Grant(#[from] GrantError),
+    /// The migrate function cannot reach this destination in `LAMBDA_INBOX_PUBLISH_TO`.
+    #[error(
+        "the network has no route to {0}; add a VPC endpoint for its service, or a NAT gateway"
+    )]
+    NoRoute(String),
     /// The `own_migration` callback of [`migrate_with`](crate::migrate_with) failed.
     #[error("the inbox's tables and roles are ready, but your own SQL failed")]
     Own(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// A redrive to a FIFO queue does not specify which kind of key the consumer uses.
     #[error(
-        "the input has no key, which a FIFO queue needs: pass message_id, or other if the key \
-         comes from the body or an attribute"
+        "a FIFO queue needs the kind of key that the consumer uses: pass `--key message-id`, or \
+         `--key other` if the key comes from the body or an attribute"
     )]
     NoKey,
     /// The consumer's key is the deduplication id, which SQS replaces when it moves a message to
@@ -109,7 +114,7 @@ pub enum FunctionError {
     )]
     DeduplicationId,
     /// `to` is the dead-letter queue of `from`, so the two were probably swapped.
-    #[error("{to} is the dead-letter queue of {from}: swap `from` and `to`")]
+    #[error("{to} is the dead-letter queue of {from}: swap --from and --to")]
     Swapped {
         /// The source queue, which was passed as `from`.
         from: String,
@@ -117,7 +122,7 @@ pub enum FunctionError {
         to: String,
     },
     /// A queue in the input is neither a URL nor an ARN.
-    #[error("`{field}` is {value:?}, expected the URL or the ARN of an SQS queue")]
+    #[error("--{field} is {value:?}, expected the URL or the ARN of an SQS queue")]
     Address {
         /// The field.
         field: &'static str,
@@ -126,8 +131,8 @@ pub enum FunctionError {
     },
     /// SQS rejected a request, or did not respond.
     #[error(
-        "the SQS request for {queue} failed ({reason}); check the queue's address, the permissions \
-         of the function's role, and that its network can reach SQS"
+        "the SQS request for {queue} failed ({reason}); check the queue's address, your \
+         permissions, and that this machine can reach SQS"
     )]
     Sqs {
         /// The queue.
@@ -135,11 +140,6 @@ pub enum FunctionError {
         /// The error message from SQS or the SDK.
         reason: String,
     },
-    /// A redrive could not look up keys in the inbox.
-    #[error(
-        "the inbox could not be read; messages that were already redriven stay in the source queue"
-    )]
-    Lookup(#[source] sqlx::Error),
     /// A query that inspects the inbox failed.
     #[error("the inbox cannot be read; {}", inspect_advice(.0))]
     Inspect(#[source] sqlx::Error),
@@ -173,7 +173,7 @@ pub enum FunctionError {
     SkipsNothing(String),
     /// A redrive's `from` and `to` are the same queue.
     #[error(
-        "no message was moved, because `from` and `to` are both {0}: pass the dead-letter queue as `from`, and its source queue as `to`"
+        "no message was moved, because --from and --to are both {0}: pass the dead-letter queue as --from, and its source queue as --to"
     )]
     SameQueue(String),
     /// A query of the `calls` command failed, or was refused.
@@ -187,6 +187,15 @@ pub enum FunctionError {
          so run `inboxctl calls` again; to change a stored result, use `done --replace --result`"
     )]
     NoSuchAttempt,
+    /// The result for `calls done` was declared as JSON, but is not valid.
+    #[error("the result is not valid JSON: correct it, or pass a string with --result")]
+    ResultNotJson,
+    /// The result for `calls done` was declared as a string, but is a JSON object or array.
+    #[error(
+        "the result is a JSON object or array, but --result would store it as a string: use \
+         --result-json instead, with a JSON string if the call really returns this text"
+    )]
+    ResultLooksLikeJson,
 }
 
 lambda_inbox_connect::debug_is_text!(FunctionError);
@@ -215,13 +224,16 @@ impl From<FunctionError> for Diagnostic {
             | FunctionError::BatchRows(_) => "LambdaInbox.Input",
             FunctionError::Queue(_) => "LambdaInbox.QueueUnknown",
             FunctionError::Sqs { .. } => "LambdaInbox.SqsFailed",
-            FunctionError::Lookup(_) | FunctionError::Inspect(_) => "LambdaInbox.LookupFailed",
+            FunctionError::Inspect(_) => "LambdaInbox.LookupFailed",
             FunctionError::Outbox(_) => "LambdaInbox.OutboxFailed",
             #[cfg(feature = "sqs")]
             FunctionError::Relay(_) => "LambdaInbox.OutboxFailed",
             #[cfg(feature = "sqs")]
             FunctionError::Parked(_) => "LambdaInbox.ParkedFailed",
-            FunctionError::Calls(_) | FunctionError::NoSuchAttempt => "LambdaInbox.CallsFailed",
+            FunctionError::Calls(_)
+            | FunctionError::NoSuchAttempt
+            | FunctionError::ResultNotJson
+            | FunctionError::ResultLooksLikeJson => "LambdaInbox.CallsFailed",
             FunctionError::Stream(_) => "LambdaInbox.StreamUnknown",
             FunctionError::TooShort(_) | FunctionError::RecordsOutliveKeys(_) => {
                 "LambdaInbox.RetentionTooShort"
@@ -234,6 +246,7 @@ impl From<FunctionError> for Diagnostic {
             FunctionError::Migrate(_)
             | FunctionError::TimeOrdered(_)
             | FunctionError::Grant(_)
+            | FunctionError::NoRoute(_)
             | FunctionError::Own(_) => "LambdaInbox.MigrationFailed",
             FunctionError::Reopen(_) => "LambdaInbox.ReopenFailed",
             FunctionError::OutOfTime => "LambdaInbox.OutOfTime",

@@ -1,7 +1,7 @@
 //! The Lambda functions that support your consumers:
 //! - `lambda-inbox-migrate` creates and upgrades the tables.
 //! - `lambda-inbox-prune` deletes old keys.
-//! - `lambda-inbox-operate` sends outbox messages, redrives dead-letter queues and answers queries.
+//! - `lambda-inbox-operate` sends outbox messages, and runs the queries of `inboxctl`.
 //!
 //! Consumers neither migrate nor prune, because concurrent cold starts would compete to run the
 //! DDL, and pruning would fall behind under load.
@@ -54,10 +54,13 @@ mod prune;
 mod prune_input;
 mod queues;
 #[cfg(feature = "sqs")]
-mod redrive;
+#[doc(hidden)]
+pub mod redrive;
 #[cfg(feature = "sqs")]
 mod reopen;
 mod retention_check;
+#[cfg(feature = "sqs")]
+mod route;
 #[cfg(feature = "sqs")]
 mod schedule;
 #[cfg(feature = "sqs")]
@@ -92,15 +95,10 @@ pub use outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, Resend};
 pub use prune::{PruneAnswer, prune};
 pub use queues::{DeadLetters, QueueError};
 #[cfg(feature = "sqs")]
-pub use redrive::{KeyKind, Redrive, Redriven};
-#[cfg(feature = "sqs")]
 pub use reopen::{Reopen, Reopened};
 pub use retention_check::{Lifetime, RetentionTooShort, check_retention};
 pub use settings::{FunctionSettings, FunctionSettingsError};
 pub use streams::{RecordsOutliveKeys, StreamUnknown};
 // These exports exist for `inboxctl`, and are not stable.
-#[cfg(feature = "sqs")]
-#[doc(hidden)]
-pub use redrive::{IsDone, RedriveDetails, RedriveInput, redrive};
 #[doc(hidden)]
 pub use {migrate::Migrate, prune_input::Overrides};

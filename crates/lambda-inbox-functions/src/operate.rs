@@ -13,18 +13,18 @@ use crate::inspect::{
 use crate::outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, outbox, relay};
 use crate::overview::{Overview, overview};
 use crate::parked::{ParkedAnswer, ParkedCommand, parked};
-use crate::redrive::{RedriveInput, Redriven, redrive};
+use crate::redrive::{Lookup, LookupAnswer, look_up};
 use crate::reopen::{Reopen, Reopened, reopen};
 use crate::time_left::work_deadline;
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The command in an event, such as `{"redrive": {...}}`.
+/// The command in an event, such as `{"explain": {...}}`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Command {
-    Redrive(RedriveInput),
+    Lookup(Lookup),
     Relay(Relay),
     Outbox(OutboxCommand),
     Explain(Explain),
@@ -43,8 +43,9 @@ enum Command {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum OperateAnswer {
-    /// The result of a redrive.
-    Redrive(Redriven),
+    /// Data for `inboxctl redrive`. This variant is not stable.
+    #[doc(hidden)]
+    Lookup(LookupAnswer),
     /// The result of sending the due outbox messages.
     Relay(RelayAnswer),
     /// Messages that the outbox could not send.
@@ -74,7 +75,6 @@ pub enum OperateAnswer {
 ///
 /// | event | action |
 /// |---|---|
-/// | `{"redrive": {...}}` | moves messages out of a DLQ: [`Redrive`](crate::Redrive) |
 /// | `{"relay": {}}` | sends the due outbox messages; a schedule does this every minute |
 /// | `{"outbox": {...}}` | retries, skips or resends outbox messages: [`OutboxCommand`] |
 /// | `{"explain": {"id": "..."}}` | shows what happened to a message: [`Explain`] |
@@ -94,17 +94,8 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
     let command = serde_json::from_value(event.payload).map_err(FunctionError::Input)?;
     Ok(match command {
         // Boxed, because the SDK's futures are nested too deeply for the compiler.
-        Command::Redrive(input) => {
-            let (report, details) = Box::pin(redrive(input, None, None, until)).await?;
-            let would_delete = details.would_delete.join(" ");
-            tracing::info!(
-                would_delete,
-                sent_without_stamp = details.sent_without_stamp,
-                "redrive details"
-            );
-            OperateAnswer::Redrive(report)
-        }
         Command::Relay(input) => OperateAnswer::Relay(Box::pin(relay(input, until)).await?),
+        Command::Lookup(input) => OperateAnswer::Lookup(look_up(input, until).await?),
         Command::Outbox(input) => OperateAnswer::Outbox(outbox(input, until).await?),
         Command::Explain(input) => OperateAnswer::Explain(explain(input, until).await?),
         Command::Status(input) => OperateAnswer::Status(status(input, until).await?),

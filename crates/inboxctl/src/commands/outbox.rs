@@ -42,13 +42,14 @@ pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
     println!("{sent} sent.");
     let failed = answer.relayed.failed;
     let parked = answer.all_parked;
+    let outbox = common.with_function("inboxctl outbox");
     if failed != 0 {
-        println!("{failed} could not be sent, and will be retried: see `inboxctl outbox`.");
+        println!("{failed} could not be sent, and will be retried: see `{outbox}`.");
     } else if has_failed && parked == 0 {
-        println!("Some sends failed: see `inboxctl outbox`.");
+        println!("Some sends failed: see `{outbox}`.");
     }
     if parked != 0 {
-        println!("{parked} will not be retried automatically: see `inboxctl outbox`.");
+        println!("{parked} will not be retried automatically: see `{outbox}`.");
     }
     Ok(code)
 }

@@ -56,13 +56,15 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
             print!("{clear}{}", format_status(&answer));
             if let Some(counts) = parked.filter(|counts| !counts.is_empty()) {
                 print!(
-                    "\nRecords that have failed: see `inboxctl parked list`\n{}",
+                    "\nRecords that have failed: see `{}`\n{}",
+                    common.with_function("inboxctl parked list"),
                     parked::format_counts(&counts)
                 );
             }
             if let Some(count) = unknown_calls.filter(|count| *count != Count::Exactly(0)) {
                 let count = format_count(count);
-                println!("\nCalls with an unknown outcome: {count}; see `inboxctl calls`");
+                let calls = common.with_function("inboxctl calls");
+                println!("\nCalls with an unknown outcome: {count}; see `{calls}`");
             }
         }
         if !watch || stdout_error().is_some() {

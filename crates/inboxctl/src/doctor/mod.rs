@@ -206,6 +206,9 @@ impl Doctor {
             };
             report.not_checked.push(line.to_owned());
         }
+        for finding in &mut report.findings {
+            finding.fix = common.with_function(&finding.fix);
+        }
         report.finalize(&self.accept.iter().cloned().collect());
         let checked = [
             (mappings_in_files > 0)

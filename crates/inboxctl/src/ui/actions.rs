@@ -6,10 +6,11 @@ use crate::call::Error;
 use crate::commands::redrive;
 use crate::print::{escape_for_terminal, pluralize};
 use lambda_inbox_connect::chain;
+use lambda_inbox_functions::OutboxCommand;
 use lambda_inbox_functions::inspect::Forget;
 use lambda_inbox_functions::overview::Overview;
 use lambda_inbox_functions::parked::{ParkedCommand, ParkedSelection};
-use lambda_inbox_functions::{OutboxCommand, Redrive, RedriveInput, Redriven};
+use lambda_inbox_functions::redrive::{Redrive, Redriven};
 use lambda_inbox_store::outbox::Unsent;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashSet};
@@ -311,24 +312,14 @@ async fn run_redrive(
         key,
         dry_run,
         only: only.clone(),
-        skip: HashSet::new(),
-        per_second: None,
+        ..Redrive::default()
     };
-    let input = RedriveInput {
-        command,
-        older_than_keys: false,
-        keys_kept: None,
-    };
+    let keys = redrive::postgres(&app.common);
     let _guard = app.dlq_lock.lock().await;
-    match redrive::run_until_done(&app.common, &input, None, &None, drop).await {
-        Ok((report, _)) => Ok((report, name)),
-        Err(error) if app.common.function.is_some() => {
-            let hint = "The redrive runs in the function, which needs network access to SQS: see \
-                the template's ReachesSqs parameter";
-            Err(format!("{}. {hint}", chain(&*error)).into())
-        }
-        Err(error) => Err(error),
-    }
+    Ok((
+        redrive::run_until_done(&command, &keys, &None, drop).await?,
+        name,
+    ))
 }
 
 fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> {

@@ -11,6 +11,7 @@ mod calls;
 #[cfg(unix)]
 mod closed_pipe;
 mod doctor;
+mod dry_run;
 mod dynamodb;
 mod function;
 mod isolation;

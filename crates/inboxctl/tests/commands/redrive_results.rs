@@ -219,6 +219,39 @@ async fn explain_prefers_the_message_itself_to_a_mention_even_without_a_database
         let output = with_variables(&arguments, &variables).failed_text(code);
         let answer: Value = serde_json::from_str(&output).unwrap();
         assert_eq!(answer["queue"]["letter"]["message_id"], "m-7");
+        assert_eq!(answer["queue"]["other_letters"][0]["message_id"], "m-6");
         assert_eq!(answer.get("keys"), None);
+    }
+}
+
+#[tokio::test]
+async fn explain_lists_every_match_in_the_same_order() {
+    let mut outputs = Vec::new();
+    for ids in [["m-1", "m-2"], ["m-2", "m-1"]] {
+        let sqs = dlq_with(&ids.map(|id| json!({ "MessageId": id, "Body": "order-7" }))).await;
+        let policy = json!({ "deadLetterTargetArn": "arn:aws:sqs:eu-west-1:111122223333:dead" });
+        let attributes =
+            json!({ "RedrivePolicy": policy.to_string(), "ApproximateNumberOfMessages": "5" });
+        for (action, answer) in [
+            ("GetQueueAttributes", json!({ "Attributes": attributes })),
+            (
+                "GetQueueUrl",
+                json!({ "QueueUrl": format!("{QUEUES}/dead") }),
+            ),
+        ] {
+            mock(action, answer).with_priority(1).mount(&sqs).await;
+        }
+        outputs.push(
+            with_aws(
+                &sqs,
+                None,
+                &format!("explain order-7 --queue {QUEUES}/mail"),
+            )
+            .good(),
+        );
+    }
+    assert_eq!(outputs[0], outputs[1]);
+    for words in ["message m-1", "message m-2", "3 messages could not be read"] {
+        assert!(outputs[0].contains(words), "{}", outputs[0]);
     }
 }

@@ -1,6 +1,6 @@
 //! A slip in a redrive neither loses a letter nor processes it twice. SQS is the emulator's.
 
-use crate::support::{Ended, World, with_aws, with_variables};
+use crate::support::{Ended, World, with_variables};
 use lambda_inbox_testkit::postgres::is_left_out;
 use lambda_inbox_testkit::redis::Redis;
 use serde_json::{Value, json};
@@ -8,8 +8,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::UNIX_EPOCH;
-use wiremock::matchers::any;
-use wiremock::{Mock, MockServer, ResponseTemplate};
 
 const ACCOUNT_MIN: u64 = 100_000_000_000;
 const UNKNOWN: &str = "7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
@@ -366,29 +364,6 @@ async fn a_letter_that_is_done_in_redis_does_not_go_back_but_a_claimed_one_does(
         ["sent", "booked", "left"].map(|name| &report[name]),
         [2, 1, 0]
     );
-}
-
-#[tokio::test]
-async fn a_function_gets_no_new_field_unasked_and_refuses_a_misspelt_one() {
-    use lambda_inbox_functions::{Redrive, RedriveInput, Redriven};
-    let report = Redriven {
-        finished: true,
-        ..Redriven::default()
-    };
-    let lambda = MockServer::start().await;
-    let answer = ResponseTemplate::new(200).set_body_json(json!({ "redrive": report }));
-    Mock::given(any()).respond_with(answer).mount(&lambda).await;
-    with_aws(
-        &lambda,
-        None,
-        "redrive --from a --to b --consumer shop --yes --function f",
-    )
-    .good();
-    let requests = lambda.received_requests().await.unwrap();
-    let mut sent = requests[0].body_json::<Value>().unwrap()["redrive"].take();
-    serde_json::from_value::<Redrive>(sent.clone()).unwrap();
-    sent["dryrun"] = true.into();
-    serde_json::from_value::<RedriveInput>(sent).unwrap_err();
 }
 
 #[tokio::test]

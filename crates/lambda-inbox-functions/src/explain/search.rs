@@ -38,10 +38,13 @@ pub struct Queues {
     /// The number of DLQ messages that the search received.
     pub letters_seen: u64,
     /// The estimated number of DLQ messages that the search did not receive, for example because
-    /// they are in flight, or blocked by earlier messages in their FIFO group. It is 0 if the
-    /// message was found.
+    /// they are in flight, or blocked by earlier messages in their FIFO group. It is 0 if a
+    /// message was found by its MessageId, which ends the search.
     pub letters_unseen: u64,
+    /// The best match: a certain one if possible, and the oldest of those.
     pub letter: Option<Letter>,
+    /// The other matches, in the same order.
+    pub other_letters: Vec<Letter>,
 }
 
 /// The message ("dead letter") that was found in the DLQ.
@@ -82,14 +85,14 @@ pub async fn search_queues(
         dlq_client.map_err(|error| describe_error(&name, text(&error)))?,
         VISIBILITY_TIMEOUT,
     );
-    let message = find_message(&mut scan, &report.queue, &ids, progress).await;
+    let messages = find_messages(&mut scan, &report.queue, &ids, include_body, progress).await;
     // Release the messages even if the search has failed.
     scan.release()
         .await
         .map_err(|error| describe_error(&name, error))?;
-    let message = message.map_err(|error| describe_error(&name, error))?;
+    let mut messages = messages.map_err(|error| describe_error(&name, error))?;
     report.letters_seen = scan.seen_ids.len() as u64;
-    if message.is_none() {
+    if !messages.iter().any(|message| is_only_match(&ids, message)) {
         let total = scan
             .approximate_count()
             .await
@@ -97,14 +100,24 @@ pub async fn search_queues(
         report.letters_unseen = total.saturating_sub(report.letters_seen);
     }
     report.dead_letter_queue = Some(name);
-    report.letter = message.map(|message| Letter {
+    messages.sort_by_cached_key(|message| {
+        let sent_at = system_attribute(message, &Name::SentTimestamp);
+        (
+            !is_same_message(&ids, message),
+            sent_at,
+            message.message_id.clone(),
+        )
+    });
+    let mut letters = messages.into_iter().map(|message| Letter {
         is_certain: is_same_message(&ids, &message),
         receives: system_attribute(&message, &Name::ApproximateReceiveCount)
             .and_then(|count| count.parse().ok())
             .unwrap_or_default(),
         message_id: message.message_id.unwrap_or_default(),
-        body: message.body.filter(|_| include_body),
+        body: message.body,
     });
+    report.letter = letters.next();
+    report.other_letters = letters.collect();
     Ok(report)
 }
 
@@ -123,15 +136,15 @@ pub(super) fn known_ids(explanation: &Explanation) -> HashSet<&str> {
     ids.map(String::as_str).collect()
 }
 
-/// Scans the DLQ for the message from `queue` that has one of `ids`. If the scan ends or reaches a
-/// limit without finding it, returns the first message that mentions one of them.
-async fn find_message(
+/// Scans the DLQ for the messages from `queue` that have or mention one of `ids`.
+async fn find_messages(
     scan: &mut DlqScan,
     queue: &str,
     ids: &HashSet<&str>,
+    include_body: bool,
     progress: impl Fn(usize),
-) -> Result<Option<Message>, String> {
-    let mut first_mention = None;
+) -> Result<Vec<Message>, String> {
+    let mut matches = Vec::new();
     let mut repeated_batches = 0;
     while repeated_batches < REPEATED_BATCHES_MAX
         && scan.seen_ids.len() < MESSAGES_MAX
@@ -146,14 +159,20 @@ async fn find_message(
         let from_queue = messages
             .into_iter()
             .filter(|message| !is_from_another_queue(message, queue));
-        for message in from_queue.filter(|message| mentions_any(ids, message)) {
-            if is_same_message(ids, &message) {
-                return Ok(Some(message));
+        for mut message in from_queue.filter(|message| mentions_any(ids, message)) {
+            message.body.take_if(|_| !include_body);
+            if is_only_match(ids, &message) {
+                return Ok(vec![message]);
             }
-            first_mention.get_or_insert(message);
+            matches.push(message);
         }
     }
-    Ok(first_mention)
+    Ok(matches)
+}
+
+/// Returns whether the search is for nothing but this message's MessageId, which is unique.
+fn is_only_match(ids: &HashSet<&str>, message: &Message) -> bool {
+    ids.len() == 1 && message.message_id().is_some_and(|id| ids.contains(id))
 }
 
 /// Returns whether one of `ids` is the message's MessageId, its outbox id or the original MessageId

@@ -1,145 +1,108 @@
 //! Looks up which messages in the DLQ have already been processed. The redrive deletes those
 //! messages, so the lookup must be safe even if the operator has passed the wrong consumer name.
 
-use super::message::{is_from_outbox, original_id};
-use crate::error::FunctionError::{self, Lookup};
-use crate::session::connect;
-use crate::settings::FunctionSettings;
+use super::Redrive;
+use super::lookup::{Lookup, LookupAnswer};
+use super::message::{is_from_outbox, matches_fingerprint, original_id};
 use aws_sdk_sqs::types::Message;
 use futures_util::future::BoxFuture;
 use lambda_inbox::{BoxError, address::Address};
-use lambda_inbox_connect::table::RETENTION;
-use lambda_inbox_store::inspect::{readers_of, safe_age};
-use lambda_inbox_store::{Consumer, Fingerprint, Key, Schema, find_processed};
-use sqlx::PgConnection;
-use std::collections::HashMap;
+use lambda_inbox_store::inspect::LastFailure;
+use lambda_inbox_store::{Consumer, Key};
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
-use tokio::time::Instant;
 
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
+type Answer<T> = BoxFuture<'static, Result<T, BoxError>>;
 
-/// A function that returns whether a key is marked as processed in DynamoDB or Redis. The caller
-/// provides it, because only `inboxctl` links those clients.
-pub type IsDone = dyn Fn(Consumer, Key) -> BoxFuture<'static, Result<bool, BoxError>> + Send + Sync;
+/// A function that returns whether a key is marked as processed in DynamoDB or Redis.
+pub type IsDone = dyn Fn(Consumer, Key) -> Answer<bool> + Send + Sync;
 
-/// Maps a message's current MessageId to the consumer that has processed it.
-pub(super) type ProcessedBy = HashMap<String, Consumer>;
+/// How a redrive reads the inbox. The caller provides the functions, because only `inboxctl` links
+/// the clients for Lambda, DynamoDB and Redis.
+pub enum KeyStore {
+    /// Runs a lookup, in this process or in the operate function.
+    Postgres(Box<dyn Fn(Lookup) -> Answer<LookupAnswer> + Send + Sync>),
+    DynamoDbOrRedis(Box<IsDone>),
+    /// The inbox cannot be read.
+    Unavailable,
+}
 
-/// Looks up the keys of messages in the inbox.
-pub(super) struct KeyLookup<'a> {
-    /// The Postgres connection. It is `None` for an inbox on DynamoDB or Redis, and for a redrive
-    /// without a database.
-    connection: Option<PgConnection>,
-    is_done: Option<&'a IsDone>,
-    schema: Schema,
-    /// The consumers whose keys are searched. The first is the one that the command requests. If
-    /// the database does not list that consumer as a reader of the source queue, the queue's known
-    /// readers are appended.
-    consumers: Vec<Consumer>,
-    /// Whether the requested consumer is the only known reader of the queue.
-    is_only_reader: bool,
-    /// The age beyond which a message's key may have been pruned, or `None` if no age limit
-    /// applies.
+/// What the inbox knows about a batch of messages.
+#[derive(Default)]
+pub(super) struct Known {
+    /// Maps a message's current MessageId to the consumer that has processed it.
+    pub(super) processed_by: HashMap<String, String>,
+    /// Each message's last failure, by MessageId. It is `None` if the failure log was not read.
+    pub(super) failures: Option<HashMap<String, LastFailure>>,
+    /// The age beyond which a message's key may have been pruned.
     pub(super) safe_age: Option<Duration>,
 }
 
-impl<'a> KeyLookup<'a> {
-    pub(super) fn new(
-        settings: FunctionSettings,
-        requested: Consumer,
-        is_done: Option<&'a IsDone>,
-    ) -> Self {
-        let retention = settings.retention;
-        // Use the retention only if it is set explicitly, because the prune function has its own
-        // environment and may not be using the default.
-        let has_explicit_retention = RETENTION.in_env().is_some()
-            || retention
-                .consumers()
-                .any(|(consumer, _)| *consumer == requested);
-        Self {
-            connection: None,
-            is_done,
-            schema: settings.schema,
-            safe_age: has_explicit_retention.then(|| retention.of(&requested)),
-            consumers: vec![requested],
-            is_only_reader: false,
-        }
-    }
-
-    /// Connects to Postgres, and looks up which consumers read `queue` and how long their keys are
-    /// kept.
-    pub(super) async fn connect(
-        &mut self,
-        queue: &str,
-        until: Instant,
-    ) -> Result<(), FunctionError> {
-        let connection = self.connection.insert(connect(&self.schema, until).await?);
-        let arn = Address::parse(queue)
-            .map(|address| address.arn())
-            .unwrap_or_default();
-        let readers = readers_of(connection, &self.schema, &arn, STATEMENT_TIMEOUT).await;
-        let readers = readers.map_err(Lookup)?;
-        self.is_only_reader = readers == self.consumers;
-        if !readers.contains(&self.consumers[0]) {
-            self.consumers.extend(readers);
-        }
-        let reader = self.consumers.get(1).unwrap_or(&self.consumers[0]);
-        let declared_safe_age = safe_age(connection, &self.schema, reader, STATEMENT_TIMEOUT).await;
-        self.safe_age = declared_safe_age.map_err(Lookup)?.or(self.safe_age);
-        Ok(())
-    }
-
-    /// Returns which of `messages` have been processed. On Postgres, the stored fingerprint (a hash
-    /// of the body) must also match. Only keys that are a MessageId or an outbox id are found, and
-    /// the time-ordered table is not searched.
-    pub(super) async fn find_processed(
-        &mut self,
+impl KeyStore {
+    /// Looks up which of `messages` have been processed and, in a dry run, why they failed. On
+    /// Postgres, the stored fingerprint (a hash of the body) must also match. Only keys that are a
+    /// MessageId or an outbox id are found, and the time-ordered table is not searched.
+    pub(super) async fn look_up(
+        &self,
+        command: &Redrive,
         messages: &[Message],
-    ) -> Result<ProcessedBy, BoxError> {
-        let mut processed = ProcessedBy::new();
-        // Look up the current MessageId. It is the key if the consumer ignores the redrive stamp,
-        // which is the attribute that preserves a redriven message's original MessageId.
-        let mut candidates = Vec::from_iter(
-            messages
-                .iter()
-                .filter_map(|message| Some((message.message_id()?, message))),
-        );
-        let Some(connection) = &mut self.connection else {
-            for (id, _) in candidates {
-                if let Some(is_done) = self.is_done
-                    && is_done(self.consumers[0].clone(), Key::new("sqs", id)?).await?
-                {
-                    processed.insert(id.to_owned(), self.consumers[0].clone());
+    ) -> Result<Known, BoxError> {
+        let mut known = Known::default();
+        let message_ids = messages.iter().filter_map(Message::message_id);
+        match self {
+            Self::Postgres(look_up) => {
+                let key_ids = message_ids.clone().chain(messages.iter().map(original_id));
+                let key_ids = BTreeSet::from_iter(key_ids).into_iter();
+                let failure_ids = message_ids.filter(|_| command.dry_run);
+                let queue = Address::parse(&command.to).map(|address| address.arn());
+                let lookup = Lookup {
+                    consumer: command.consumer.clone(),
+                    queue: queue.unwrap_or_default(),
+                    key_ids: key_ids.map(str::to_owned).collect(),
+                    failure_ids: failure_ids.map(str::to_owned).collect(),
+                };
+                let answer = look_up(lookup).await?;
+                let processed = messages.iter().filter_map(|message| {
+                    Some((message.message_id.clone()?, processed_by(message, &answer)?))
+                });
+                known.processed_by = processed.collect();
+                known.safe_age = answer.safe_age;
+                let failures = answer.failures.into_iter();
+                let failures =
+                    failures.map(|failure| (failure.transport_message_id.clone(), failure));
+                known.failures = Some(failures.collect());
+            }
+            Self::DynamoDbOrRedis(is_done) => {
+                for id in message_ids {
+                    let consumer = command.consumer.clone();
+                    if is_done(Consumer::new(&consumer)?, Key::new("sqs", id)?).await? {
+                        known.processed_by.insert(id.to_owned(), consumer);
+                    }
                 }
             }
-            return Ok(processed);
-        };
-        // Also look up the original id, which is either the first MessageId or the id from the
-        // sender's outbox. A MessageId belongs to one queue, but a topic delivers the same outbox
-        // id to many queues, so a key with that id could belong to another queue's consumer. An
-        // outbox id is therefore looked up only if the requested consumer is this queue's only
-        // reader. Otherwise the message is sent back, and the queue's real consumer skips it if it
-        // is a duplicate.
-        let unambiguous = messages
-            .iter()
-            .filter(|message| self.is_only_reader || !is_from_outbox(message));
-        candidates.extend(unambiguous.map(|message| (original_id(message), message)));
-        let ids = Vec::from_iter(candidates.iter().map(|(id, _)| *id));
-        for consumer in &self.consumers {
-            let stored_fingerprints =
-                find_processed(connection, &self.schema, consumer, &ids).await;
-            let stored_fingerprints = stored_fingerprints.map_err(Lookup)?;
-            for (id, message) in &candidates {
-                let fingerprint = || Fingerprint::of_body(message.body().unwrap_or_default());
-                if stored_fingerprints
-                    .get(*id)
-                    .is_some_and(|stored| fingerprint().agrees_with(stored))
-                {
-                    let id = message.message_id.clone().unwrap_or_default();
-                    processed.entry(id).or_insert_with(|| consumer.clone());
-                }
-            }
+            Self::Unavailable => {}
         }
-        Ok(processed)
+        Ok(known)
     }
+}
+
+/// Returns the consumer that has processed this message.
+fn processed_by(message: &Message, answer: &LookupAnswer) -> Option<String> {
+    // The current MessageId is the key if the consumer ignores the redrive stamp. Otherwise the key
+    // is the original id, which is either the first MessageId or the id from the sender's outbox.
+    //
+    // A MessageId belongs to one queue, but a topic delivers the same outbox id to many queues, so
+    // a key with that id could belong to another queue's consumer. An outbox id therefore counts
+    // only if the requested consumer is this queue's only reader. Otherwise the message is sent
+    // back, and the queue's real consumer skips it if it is a duplicate.
+    let is_unambiguous = answer.is_only_reader || !is_from_outbox(message);
+    let ids = [
+        message.message_id(),
+        is_unambiguous.then(|| original_id(message)),
+    ];
+    let (consumer, _) = answer.keys.iter().find(|(_, keys)| {
+        let mut fingerprints = ids.iter().flatten().filter_map(|id| keys.get(*id));
+        fingerprints.any(|stored| matches_fingerprint(message, stored))
+    })?;
+    Some(consumer.clone())
 }

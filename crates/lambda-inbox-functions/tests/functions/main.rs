@@ -10,8 +10,6 @@ mod inspect;
 mod migrate;
 mod prune;
 #[cfg(feature = "sqs")]
-mod redrive;
-#[cfg(feature = "sqs")]
 mod schedule;
 mod server;
 mod session_pooler;

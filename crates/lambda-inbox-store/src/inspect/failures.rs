@@ -1,6 +1,7 @@
 //! Lists the messages that have failed recently, with their errors.
 
 use super::{format_utc_sql, query_one, query_rows};
+use crate::key::StoredFingerprint;
 use crate::schema::Schema;
 use crate::sql::literal::Arguments;
 use serde::{Deserialize, Serialize};
@@ -100,6 +101,51 @@ pub async fn failures(
     failures.has_more = failures.messages.len() > limit;
     failures.messages.truncate(limit);
     Ok(failures)
+}
+
+/// The most recent failure of an SQS message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastFailure {
+    /// The SQS MessageId.
+    pub transport_message_id: String,
+    /// The key's scope, or `None` if the message has no key.
+    pub source: Option<String>,
+    /// The key's id.
+    pub message_id: Option<String>,
+    /// The first 500 characters of the error message.
+    pub error: String,
+    /// When the message first failed with this error.
+    pub first_at: String,
+    /// When the message last failed.
+    pub last_at: String,
+    /// The fingerprint in the keyed table, if the key has been committed.
+    pub fingerprint: Option<StoredFingerprint>,
+}
+
+/// Returns the last failure of each of these SQS messages that is in the failure log.
+pub async fn last_failures(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    message_ids: &[String],
+    timeout: Duration,
+) -> sqlx::Result<Vec<LastFailure>> {
+    // The subquery hides the number of ids from the planner, which might otherwise scan the table.
+    let sql = format!(
+        "SELECT transport_message_id, source, message_id, error, {} AS first_at, {} AS last_at, (\
+           SELECT ARRAY(SELECT get_byte(fingerprint, n) FROM generate_series(0, length(fingerprint) - 1) AS n) \
+           FROM {} AS i WHERE i.message_id = f.message_id AND i.source = f.source AND i.consumer = f.consumer) AS fingerprint \
+         FROM (\
+           SELECT DISTINCT ON (transport_message_id) transport_message_id, consumer, source, message_id, \
+             left(error, 500) AS error, min(failed_at) AS first_at, max(failed_at) AS last_at \
+           FROM {} WHERE transport_message_id = ANY (ARRAY(SELECT unnest(?1::text[]))) \
+           GROUP BY 1, 2, 3, 4, 5 ORDER BY transport_message_id, last_at DESC) AS f",
+        format_utc_sql("first_at"),
+        format_utc_sql("last_at"),
+        schema.table("inbox"),
+        schema.table("inbox_failure"),
+    );
+    let arguments = Arguments::default().texts(message_ids.iter().map(|id| Some(id.as_str())));
+    query_rows(connection, timeout, sql, &arguments).await
 }
 
 /// Returns an SQL condition that is true if the failure log has a row. It avoids EXISTS, which

@@ -36,7 +36,7 @@ pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,
 };
 pub use explain::{Explanation, FailedAttempt, OutboxMessageStatus, explain};
-pub use failures::{FailedMessages, Failures, failures};
+pub use failures::{FailedMessages, Failures, LastFailure, failures, last_failures};
 pub use forget::{Forgotten, forget};
 pub use isolation::{IsolationDefaults, RoleIsolation};
 pub use load::Load;

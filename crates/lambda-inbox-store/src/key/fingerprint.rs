@@ -5,6 +5,7 @@
 
 use crate::key::canonical_json::{self, without_bom};
 use crate::key::path_list;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
 
@@ -143,7 +144,7 @@ impl Ignored {
 }
 
 /// A fingerprint that was read from the table. Its format version may differ from this release's.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFingerprint(pub(crate) Vec<u8>);
 
 impl From<Vec<u8>> for StoredFingerprint {

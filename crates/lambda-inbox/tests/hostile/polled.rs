@@ -14,12 +14,13 @@ use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{Inbox, InboxError, InboxEvent, InboxService};
 use lambda_inbox_connect::aws;
+use lambda_inbox_functions::redrive::{KeyKind, KeyStore, Redrive, redrive};
 use serde_json::json;
 use std::collections::HashSet;
 use std::env::var;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tower::{ServiceExt, service_fn};
 
 /// Far more than any case needs.
@@ -112,6 +113,13 @@ async fn operate(case: &Case, dead: &str, next: &str) {
     let mut admin = PgConnection::connect(&var("DATABASE_URL").unwrap())
         .await
         .unwrap();
+    let keys = KeyStore::Postgres(Box::new(|lookup| {
+        Box::pin(async move {
+            let event = LambdaEvent::new(json!({ "lookup": lookup }), Context::default());
+            let answer = json!(lambda_inbox_functions::operate(event).await?);
+            Ok(serde_json::from_value(answer["lookup"].clone())?)
+        })
+    }));
     loop {
         while !is_empty(&LIVE).await {
             sleep(Duration::from_millis(300)).await;
@@ -122,10 +130,15 @@ async fn operate(case: &Case, dead: &str, next: &str) {
         if case.kind == Kind::Statement {
             sqlx::raw_sql(MEND).execute(&mut admin).await.unwrap();
         }
-        let command = json!({ "redrive": { "from": dead, "to": *LIVE, "consumer": "hostile", "key": "message_id" } });
-        let redriven =
-            lambda_inbox_functions::operate(LambdaEvent::new(command, Context::default()));
-        println!("{:?}", Box::pin(redriven).await);
+        let command = Redrive {
+            from: dead.to_owned(),
+            to: LIVE.to_string(),
+            consumer: "hostile".to_owned(),
+            key: Some(KeyKind::MessageId),
+            ..Redrive::default()
+        };
+        let until = Instant::now() + Duration::from_secs(900);
+        println!("{:?}", Box::pin(redrive(command, &keys, None, until)).await);
     }
     let effects = sqlx::query_scalar("SELECT message::text FROM effect ORDER BY position");
     let effects: Vec<String> = effects.fetch_all(&mut admin).await.unwrap();

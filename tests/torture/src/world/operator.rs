@@ -9,7 +9,8 @@ use lambda_inbox_testkit::consumer::Invocation;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
 
 /// A part of the queue's URL, by which the history tells a redrive's sends from the outbox's.
 pub(super) const REDRIVE_PATH: &str = "/redrive/";
@@ -70,17 +71,29 @@ pub(crate) async fn relay(world: Arc<World>) -> Result<()> {
 
 pub(crate) async fn redrive(world: Arc<World>, service: Service) -> Result<()> {
     let (endpoint, name) = (&world.endpoint, service.name);
-    let command = json!({"redrive": {
-        "from": format!("{endpoint}/{ACCOUNT}/dead-{name}"),
-        "to": format!("{endpoint}{REDRIVE_PATH}{ACCOUNT}/{name}"),
-        "consumer": name,
-    }});
-    let mut function = start(&world, program::OPERATE).await?;
+    let mut command = Command::new(program::path(program::INBOXCTL)?);
+    command
+        .args(["redrive", "--yes", "--consumer", name])
+        .arg(format!("--from={endpoint}/{ACCOUNT}/dead-{name}"))
+        .arg(format!("--to={endpoint}{REDRIVE_PATH}{ACCOUNT}/{name}"))
+        .env_clear()
+        .envs(program::variables(&world))
+        .kill_on_drop(true);
+    let mut took = Duration::from_secs(1);
     loop {
         while !has_letters(&world, service)? {
             nap().await;
         }
-        function.invoke(&world, &command).await;
+        let patience = match world.faults.rolls(Fault::Kill, 8) {
+            true => world.faults.up_to(took),
+            false => PATIENCE,
+        };
+        let began = Instant::now();
+        // A run may fail, because the database and SQS do. The timeout kills it.
+        if let Ok(output) = timeout(patience, command.output()).await {
+            output?;
+            took = began.elapsed();
+        }
         sleep(Duration::from_secs(1)).await;
     }
 }

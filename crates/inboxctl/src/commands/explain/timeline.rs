@@ -5,12 +5,15 @@ use crate::commands::failures::EMPTY_LOG_HINT;
 use crate::commands::parked::describe_status;
 use crate::dynamodb::EXACT_KEY_HINT;
 use crate::print::{escape_for_terminal, format_time, pluralize};
-use lambda_inbox_functions::explain::{Queues, Story};
+use lambda_inbox_functions::explain::{Letter, Queues, Story};
 use lambda_inbox_functions::inspect::{
     Explanation, FailedAttempt, OutboxMessageStatus, ProcessedKey,
 };
 use lambda_inbox_functions::parked::ParkedRecord;
 use std::collections::BTreeSet;
+
+/// The maximum number of DLQ messages to describe after the best match.
+const OTHER_MATCHES_MAX: usize = 9;
 
 pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> String {
     let Explanation {
@@ -233,26 +236,25 @@ pub(super) fn describe_queues(queues: &Queues, is_key_missing: bool) -> String {
             pluralize(waiting + hidden, "message")
         );
     };
-    if let Some(message) = &queues.letter {
-        let lines = message.body.iter().flat_map(|body| body.lines());
-        let lines: Vec<_> = lines.map(escape_for_terminal).collect();
-        let body = message
-            .body
-            .as_ref()
-            .map(|_| format!("\n\n{}", lines.join("\n")));
-        let id = &message.message_id;
-        let received = pluralize(message.receives, "time");
-        let body = body.unwrap_or_default();
-        return match message.is_certain {
-            true => format!(
-                "It is in {dlq} with the MessageId {id}, and was received {received}.{body}"
-            ),
-            false => format!(
-                "Possible match for this id in {dlq}: the message {id} mentions it in its body or \
-                 attributes, and was received {received}. Check that it is the message you are \
-                 looking for.{body}"
-            ),
-        };
+    if let Some(best) = &queues.letter {
+        let others = &queues.other_letters;
+        let shown = [best]
+            .into_iter()
+            .chain(others.iter().take(OTHER_MATCHES_MAX));
+        let mut lines = Vec::from_iter(shown.map(|message| describe_match(message, dlq)));
+        if others.len() > OTHER_MATCHES_MAX {
+            lines.push(format!(
+                "{} messages match in all, and --json lists them.",
+                others.len() + 1
+            ));
+        }
+        if *letters_unseen > 0 {
+            let unseen = pluralize(*letters_unseen, "message");
+            lines.push(format!(
+                "There may be more matches, because {unseen} could not be read."
+            ));
+        }
+        return lines.join("\n");
     }
     let seen = pluralize(*letters_seen, "message");
     let mut text = match letters_unseen {
@@ -268,4 +270,23 @@ pub(super) fn describe_queues(queues: &Queues, is_key_missing: bool) -> String {
         );
     }
     text
+}
+
+fn describe_match(message: &Letter, dlq: &str) -> String {
+    let id = &message.message_id;
+    let received = pluralize(message.receives, "time");
+    let body = message.body.as_ref().map_or_else(String::new, |body| {
+        let lines = Vec::from_iter(body.lines().map(escape_for_terminal));
+        format!("\n\n{}", lines.join("\n"))
+    });
+    match message.is_certain {
+        true => {
+            format!("It is in {dlq} with the MessageId {id}, and was received {received}.{body}")
+        }
+        false => format!(
+            "Possible match for this id in {dlq}: the message {id} mentions it in its body or \
+             attributes, and was received {received}. Check that it is the message you are \
+             looking for.{body}"
+        ),
+    }
 }

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 /// Explains how to invoke the consumer manually. Without a manual invocation, records that are
 /// waiting for a retry (`stored` or `due`) run only after the next batch arrives.
 pub(super) const INVOKE_HINT: &str = r#"If no batch arrives, invoke the consumer:
-  aws lambda invoke --function-name CONSUMER_FUNCTION --cli-read-timeout 0 --cli-binary-format raw-in-base64-out --payload '{"lambdaInbox": "parked"}' /dev/stdout
+  echo '{"lambdaInbox": "parked"}' >parked.json
+  aws lambda invoke --function-name CONSUMER_FUNCTION --cli-read-timeout 0 --payload fileb://parked.json /dev/stdout
 If the consumer has several sources, always specify one in the payload, as in "source": "kinesis:orders".
 "#;
 

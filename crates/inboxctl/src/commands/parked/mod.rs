@@ -67,7 +67,7 @@ pub(crate) async fn run(
         change::run(common, Change::Skip, choice, yes).await?
     } else {
         let answer = common.call(&command).await?;
-        Some((format_records(&command, &answer)?, answer))
+        Some((format_records(common, &command, &answer)?, answer))
     };
     match output {
         Some((_, answer)) if common.json => print::json(&answer)?,
@@ -78,7 +78,11 @@ pub(crate) async fn run(
 }
 
 /// Formats the output of `list` or `show`. Fails if `show` found no record.
-fn format_records(command: &ParkedCommand, answer: &ParkedAnswer) -> Result<String, Error> {
+fn format_records(
+    common: &Common,
+    command: &ParkedCommand,
+    answer: &ParkedAnswer,
+) -> Result<String, Error> {
     if let ParkedCommand::List(list) = command
         && answer.counts.is_empty()
     {
@@ -86,7 +90,7 @@ fn format_records(command: &ParkedCommand, answer: &ParkedAnswer) -> Result<Stri
         return Ok(format!("No record{consumer} is parked.\n"));
     }
     let ParkedCommand::Show(show) = command else {
-        return Ok(text::format_list(answer) + &advice::next_steps(answer));
+        return Ok(text::format_list(answer) + &common.with_function(&advice::next_steps(answer)));
     };
     if answer.records.is_empty() {
         let hint = "`inboxctl explain` shows whether it was processed";

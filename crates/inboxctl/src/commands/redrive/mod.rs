@@ -2,10 +2,10 @@
 
 mod report;
 
-use self::report::{has_failed, print_json, print_text};
+use self::report::{has_failed, print_text};
 use crate::call::{
     COMMAND_TIMEOUT, Common, EXIT_FAILURE, Error, NO_DATABASE, has_database, has_redis_or_dynamodb,
-    has_retention, prepare_database_login,
+    has_retention,
 };
 use crate::dynamodb;
 use crate::interrupt::{self, EXIT_INTERRUPTED};
@@ -18,9 +18,8 @@ use lambda_inbox::redis::KeyReader;
 use lambda_inbox_connect::table::{
     DATABASE_URL, DB_HOST, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL, RETENTION,
 };
-use lambda_inbox_functions::{
-    FunctionError, IsDone, KeyKind, RedriveDetails, RedriveInput, Redriven, duration, redrive,
-};
+use lambda_inbox_functions::redrive::{IsDone, KeyKind, KeyStore, Redrive, Redriven, redrive};
+use lambda_inbox_functions::{FunctionError, duration};
 use lambda_inbox_store::{Consumer, Key};
 use std::io::{IsTerminal, stdin};
 use std::process::ExitCode;
@@ -29,9 +28,11 @@ use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub(crate) const HELP: &str = "Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
+pub(crate) const HELP: &str = "Start with --dry-run, which groups the messages by the reason of their last failure. That needs LAMBDA_INBOX_FAILURE_LOG=on in the consumer.
 
-If you cannot reach the database, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute.
+Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
+
+If you cannot reach the database, pass --function. Without an operate function, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute.
 
 If a --skip value is not a valid MessageId, nothing is moved. If it is valid but matches no message in the DLQ, you get a warning before the confirmation prompt. With --yes, the warning comes after the redrive.
 
@@ -41,9 +42,9 @@ SQS allows ten attributes per message. A message that already has ten has no roo
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked.
 
-The exit code is 3 if SQS refuses a request, or if messages could not be read. Ctrl-C stops after the current batch, and makes the remaining messages visible again. It does not stop the function that --function has invoked.
+The exit code is 3 if SQS refuses a request, or if messages could not be read. Ctrl-C stops after the current batch, and makes the remaining messages visible again.
 
-To confirm that a redriven message was processed, pass its key to `inboxctl explain`. --dry-run prints MessageIds, so if your consumer takes its key from the body, search for that value instead, such as the order ID.
+To confirm that a redriven message was processed, pass its key to `inboxctl explain`. For the MessageIds that --only and --skip take, add --json to the dry run.
 
 Example:
   inboxctl redrive --from arn:aws:sqs:eu-central-1:111122223333:orders-dead \\
@@ -54,7 +55,7 @@ const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the bod
 
 pub(crate) async fn run(
     common: &Common,
-    mut input: RedriveInput,
+    mut input: Redrive,
     only: Vec<String>,
     skip: Vec<String>,
     yes: bool,
@@ -62,9 +63,9 @@ pub(crate) async fn run(
     if let Some(conflict) = keys_kept_conflict(common, &input) {
         clap::Error::raw(ErrorKind::ArgumentConflict, format!("{conflict}\n")).exit();
     }
-    // Check this before the prompt, and for an older operate function, which does not check it.
-    if input.command.from == input.command.to {
-        return Err(FunctionError::SameQueue(input.command.to).into());
+    // Check this before the prompt is shown.
+    if input.from == input.to {
+        return Err(FunctionError::SameQueue(input.to).into());
     }
     let can_read_keys = common.function.is_some() || has_database() || has_redis_or_dynamodb();
     if !can_read_keys && input.keys_kept.is_none() {
@@ -79,25 +80,31 @@ pub(crate) async fn run(
         if Uuid::try_parse(id).is_err() {
             let id = print::escape_for_terminal(id);
             eprintln!(
-                "warning: {id} is not an SQS MessageId, so it matches no message; --only and --skip take the ids that --dry-run prints, \
+                "warning: {id} is not an SQS MessageId, so it matches no message; --only and --skip take the ids that --dry-run --json lists, \
                  not keys"
             );
         }
     }
-    let command = &mut input.command;
     // The command stores these ids in sets, which clap cannot fill directly.
-    command.only = (!only.is_empty()).then(|| only.into_iter().collect());
-    command.skip.extend(skip);
-    let lookup = key_lookup(common, &command.consumer)
-        .await
-        .unwrap_or_else(|error| {
+    input.only = (!only.is_empty()).then(|| only.into_iter().collect());
+    input.skip.extend(skip);
+    let keys = match dynamodb_or_redis(common, &input.consumer).await {
+        Ok(keys) => keys,
+        Err(error) => {
             eprintln!(
                 "warning: the keys are not read: {error}. Messages that were already processed are \
                  redriven too, and are processed again if the consumer ignores the inbox-redrive \
                  attribute."
             );
             None
-        });
+        }
+    };
+    let keys = keys.unwrap_or_else(|| {
+        match input.keys_kept.is_some() || reads_redis_or_dynamodb(common) {
+            true => KeyStore::Unavailable,
+            false => postgres(common),
+        }
+    });
     if let Some(retention) = input.keys_kept.map(duration::show)
         && !can_read_keys
     {
@@ -113,51 +120,50 @@ pub(crate) async fn run(
              and may be processed twice; pass the consumer's {RETENTION} as --keys-kept"
         );
     }
-    if !command.dry_run && !confirm(common, &input, lookup.as_deref(), yes).await? {
+    if !input.dry_run && !confirm(common, &input, &keys, yes).await? {
         return Ok(ExitCode::SUCCESS);
     }
     let progress = Progress::new("redriving messages");
-    let interrupt = common.function.is_none().then(interrupt::subscribe);
+    let interrupt = Some(interrupt::subscribe());
     let show_progress = |message| progress.set_message(message);
-    let (report, details) =
-        run_until_done(common, &input, lookup.as_deref(), &interrupt, show_progress).await?;
+    let report = run_until_done(&input, &keys, &interrupt, show_progress).await?;
     drop(progress);
-    warn_about_result(&input, &report, &details);
+    warn_about_result(&input, &report);
     let code = match interrupt {
         Some(interrupt) if *interrupt.borrow() => EXIT_INTERRUPTED,
-        _ if has_failed(&input.command, &report) => EXIT_FAILURE,
+        _ if has_failed(&input, &report) => EXIT_FAILURE,
         _ => 0,
     };
     match common.json {
-        true => print_json(report, details)?,
-        false => print_text(&report, &details, can_read_keys),
+        true => print::json(&report)?,
+        false => print_text(&report, can_read_keys),
     }
-    if (yes || input.command.dry_run) && code != EXIT_INTERRUPTED {
+    if (yes || input.dry_run) && code != EXIT_INTERRUPTED {
         note_unknown_calls(common, &input).await;
     }
     Ok(code.into())
 }
 
 /// Mentions the consumer's unknown calls, before the prompt if there is one, or else after the report.
-async fn note_unknown_calls(common: &Common, input: &RedriveInput) {
+async fn note_unknown_calls(common: &Common, input: &Redrive) {
     if !reads_redis_or_dynamodb(common) {
-        unknown_calls::print_note(common, Some(&input.command.consumer)).await;
+        unknown_calls::print_note(common, Some(&input.consumer)).await;
     }
 }
 
-fn warn_about_result(input: &RedriveInput, report: &Redriven, details: &RedriveDetails) {
-    if !input.command.dry_run {
+fn warn_about_result(input: &Redrive, report: &Redriven) {
+    if !input.dry_run {
         warn_about_unmatched_skips(input, report);
     }
     let matched_nothing =
         report.finished && report.sent + report.booked == 0 && report.reasons.is_empty();
-    if input.command.only.is_some() && matched_nothing {
+    if input.only.is_some() && matched_nothing {
         eprintln!("note: --only matched no message, so nothing was moved");
     }
-    if details.sent_without_stamp > 0 {
+    if report.sent_without_stamp > 0 {
         eprintln!(
             "warning: {} had no room for the original send time, so a later redrive will count the age from now",
-            print::pluralize(details.sent_without_stamp, "message")
+            print::pluralize(report.sent_without_stamp, "message")
         );
     }
 }
@@ -170,22 +176,21 @@ fn reads_redis_or_dynamodb(common: &Common) -> bool {
 
 /// Returns an error message if `--keys-kept` conflicts with another argument or with the
 /// environment.
-fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
+fn keys_kept_conflict(common: &Common, input: &Redrive) -> Option<String> {
     input.keys_kept?;
     let reason = "because the database knows the actual key retention";
     if reads_redis_or_dynamodb(common) {
         None
     } else if common.function.is_some() {
         Some(format!(
-            "--keys-kept cannot be used with --function, {reason}: remove --function to redrive from this machine, \
-             or remove --keys-kept if the function can reach SQS"
+            "--keys-kept cannot be used with --function, {reason}: remove --keys-kept"
         ))
     } else if has_database() {
         Some(format!(
             "--keys-kept cannot be used with a database, {reason}: remove the option, or, if this machine cannot reach \
              the database, unset {DATABASE_URL}, {DB_HOST} and {DB_SECRET_ARN}"
         ))
-    } else if input.command.key != Some(KeyKind::Other) {
+    } else if input.key != Some(KeyKind::Other) {
         Some(format!(
             "--keys-kept requires --key other, which is {SAFE_ONLY_IF}; otherwise set {DATABASE_URL} or pass --function instead"
         ))
@@ -198,22 +203,18 @@ fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
 /// with a dry run, because a mistyped id would redrive a message that the user meant to skip.
 async fn confirm(
     common: &Common,
-    input: &RedriveInput,
-    lookup: Option<&IsDone>,
+    input: &Redrive,
+    keys: &KeyStore,
     yes: bool,
 ) -> Result<bool, Error> {
-    let command = &input.command;
-    let mut question = format!(
-        "Send the messages in {} back to {}",
-        command.from, command.to
-    );
-    if !yes && !command.skip.is_empty() && stdin().is_terminal() {
+    let mut question = format!("Send the messages in {} back to {}", input.from, input.to);
+    if !yes && !input.skip.is_empty() && stdin().is_terminal() {
         let mut dry_run = input.clone();
-        dry_run.command.dry_run = true;
-        dry_run.command.per_second = None;
+        dry_run.dry_run = true;
+        dry_run.per_second = None;
         let progress = Progress::new("looking for the messages to skip");
-        let interrupt = common.function.is_none().then(interrupt::subscribe);
-        let (preview, _) = run_until_done(common, &dry_run, lookup, &interrupt, drop).await?;
+        let interrupt = Some(interrupt::subscribe());
+        let preview = run_until_done(&dry_run, keys, &interrupt, drop).await?;
         drop(progress);
         if interrupt.is_some_and(|interrupt| *interrupt.borrow()) {
             std::process::exit(EXIT_INTERRUPTED.into());
@@ -235,17 +236,13 @@ async fn confirm(
 
 /// Warns about each `--skip` id that matched no message, and returns whether there was one. A
 /// `--skip` id appears in `report.reasons` only if it matched no message.
-fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
+fn warn_about_unmatched_skips(input: &Redrive, report: &Redriven) -> bool {
     // If SQS did not return every message, an unmatched id may belong to one that we have not seen.
     if report.unseen > 0 {
         return false;
     }
     let mut has_warned = false;
-    for id in report
-        .reasons
-        .keys()
-        .filter(|id| input.command.skip.contains(*id))
-    {
+    for id in report.reasons.keys().filter(|id| input.skip.contains(*id)) {
         eprintln!(
             "warning: --skip {} matches no message in the queue; if you have mistyped the id, that message is not skipped",
             print::escape_for_terminal(id)
@@ -255,11 +252,20 @@ fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
     has_warned
 }
 
-/// Returns a function that looks up keys in DynamoDB or Redis, or `None` if neither is configured.
+/// Returns the store for an inbox in Postgres, which is read through `--function` if that is set.
+pub(crate) fn postgres(common: &Common) -> KeyStore {
+    let common = common.clone();
+    KeyStore::Postgres(Box::new(move |lookup| {
+        let common = common.clone();
+        Box::pin(async move { common.call(&lookup).await })
+    }))
+}
+
+/// Returns the store for an inbox on DynamoDB or Redis, or `None` if neither is configured.
 ///
 /// Fails if either is combined with `--function`, or Redis with Postgres. It also makes one test
 /// lookup, so that a connection or permission problem shows early. The caller warns and continues.
-async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone>>, Error> {
+async fn dynamodb_or_redis(common: &Common, consumer: &str) -> Result<Option<KeyStore>, Error> {
     let table = dynamodb::DynamoDbKeys::from_env(common)
         .await?
         .map(Arc::new);
@@ -282,47 +288,35 @@ async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone
         (None, None) => return Ok(None),
     };
     lookup(Consumer::new(consumer)?, Key::new("sqs", "probe")?).await?;
-    Ok(Some(lookup))
+    Ok(Some(KeyStore::DynamoDbOrRedis(lookup)))
 }
 
 /// Repeats the redrive until the whole queue has been read, an error occurs, or no more progress is
 /// possible. Returns the last run's report, with `sent` and `booked` summed over all runs. `booked`
 /// counts the messages that were deleted because they had already been processed.
 pub(crate) async fn run_until_done(
-    common: &Common,
-    input: &RedriveInput,
-    lookup: Option<&IsDone>,
+    input: &Redrive,
+    keys: &KeyStore,
     interrupt: &Option<Receiver<bool>>,
     report_progress: impl Fn(String),
-) -> Result<(Redriven, RedriveDetails), Error> {
+) -> Result<Redriven, Error> {
     let mut total = Redriven::default();
-    let mut details = RedriveDetails::default();
     while !total.finished && total.error.is_none() {
-        let run = if common.function.is_some() {
-            common.call(input).await?
-        } else {
-            if input.keys_kept.is_none() && !reads_redis_or_dynamodb(common) {
-                prepare_database_login().await?;
-            }
-            let until = Instant::now() + COMMAND_TIMEOUT;
-            let (run, latest) =
-                Box::pin(redrive(input.clone(), lookup, interrupt.clone(), until)).await?;
-            details.would_delete = latest.would_delete;
-            details.sent_without_stamp += latest.sent_without_stamp;
-            run
-        };
+        let until = Instant::now() + COMMAND_TIMEOUT;
+        let run = Box::pin(redrive(input.clone(), keys, interrupt.clone(), until)).await?;
         let is_stuck = run.sent + run.booked == 0 || run.unseen > 0;
         total = Redriven {
             sent: total.sent + run.sent,
             booked: total.booked + run.booked,
+            sent_without_stamp: total.sent_without_stamp + run.sent_without_stamp,
             ..run
         };
         report_progress(format!("{} sent, {} deleted", total.sent, total.booked));
         // Repeating would not help after a dry run, which would see the same messages again, or
         // after a run that moved nothing or could not receive some of the messages.
-        if input.command.dry_run || is_stuck {
+        if input.dry_run || is_stuck {
             break;
         }
     }
-    Ok((total, details))
+    Ok(total)
 }

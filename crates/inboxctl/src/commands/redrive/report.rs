@@ -1,21 +1,14 @@
 //! Prints the result of a redrive, and decides whether the command has failed.
 
-use crate::print;
-use lambda_inbox_functions::{Redrive, RedriveDetails, Redriven};
-use serde::Serialize;
+use crate::print::{escape_for_terminal, format_time};
+use lambda_inbox_functions::redrive::{Cause, CauseKind, Redrive, Redriven};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The output of `--json`. It always includes `reasons` and `error`, whereas [`Redriven`] omits
-/// them if they are empty.
-#[derive(Serialize)]
-struct JsonReport {
-    reasons: BTreeMap<String, String>,
-    error: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    would_delete: Vec<String>,
-    #[serde(flatten)]
-    report: Redriven,
-}
+// These limits keep the text on one screen. The JSON is complete.
+const ERRORS_MAX: usize = 4;
+const NAMES_MAX: usize = 3;
+const SCOPES_MAX: usize = 5;
 
 /// Returns whether a request failed, or messages that the command selects may have been missed.
 pub(super) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
@@ -41,16 +34,8 @@ pub(super) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
     skipped + report.unseen > command.skip.len() as u64
 }
 
-pub(super) fn print_json(mut report: Redriven, details: RedriveDetails) -> serde_json::Result<()> {
-    print::json(&JsonReport {
-        reasons: std::mem::take(&mut report.reasons),
-        error: report.error.take(),
-        would_delete: details.would_delete,
-        report,
-    })
-}
-
-pub(super) fn print_text(report: &Redriven, details: &RedriveDetails, can_read_keys: bool) {
+pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
+    print_causes(&report.causes);
     let (sent_label, deleted_label) = match report.dry_run {
         true => (
             "would be redriven",
@@ -62,47 +47,109 @@ pub(super) fn print_text(report: &Redriven, details: &RedriveDetails, can_read_k
         ),
     };
     println!("{:>6} {sent_label}", report.sent);
-    for id in &report.would_go_back {
-        println!("       {id}");
-    }
     if can_read_keys {
         println!("{:>6} {deleted_label}", report.booked);
     }
-    for id in &details.would_delete {
-        println!("       {id}");
-    }
     println!("{:>6} stay in the dead-letter queue", report.left);
-    if !report.would_go_back.is_empty() {
-        println!(
-            "The consumer's log shows why each message failed; with the failure log, `inboxctl explain` does too."
-        );
-    }
+    print_reasons_to_stay(&report.reasons);
     if report.unseen > 0 && !report.finished {
         println!(
             "{:>6} more could not be read: they are in flight in another run, or SQS's count is \
              out of date. Try again in five minutes.",
             report.unseen
         );
-    } else if report.unseen > 0 {
+    } else if report.unseen > 0 && !report.dry_run {
         println!(
             "{:>6} could not be read: SQS returns only the first ten messages in a message group \
              until those are deleted",
             report.unseen
         );
     }
-    for (id, reason) in &report.reasons {
-        println!(
-            "       {}",
-            print::escape_for_terminal(&format!("{id}: {reason}"))
-        );
-    }
     if let Some(error) = &report.error {
         println!(
             "The redrive did not complete: {}",
-            print::escape_for_terminal(error)
+            escape_for_terminal(error)
         );
     }
     if !report.finished {
         println!("Not all messages were read. Run the command again.");
+    }
+}
+
+fn print_causes(causes: &[Cause]) {
+    let (errors, others) =
+        causes.split_at(causes.partition_point(|cause| cause.kind == CauseKind::Failed));
+    let (common, rare) = errors.split_at(errors.len().min(ERRORS_MAX));
+    common.iter().for_each(print_cause);
+    if !rare.is_empty() {
+        let count: u64 = rare.iter().map(|cause| cause.count).sum();
+        println!(
+            "{count:>6} failed for other reasons, of which --json lists all {}",
+            rare.len()
+        );
+    }
+    others.iter().for_each(print_cause);
+    if !causes.is_empty() {
+        print!("\n");
+    }
+}
+
+fn print_cause(cause: &Cause) {
+    let label = if cause.kind == CauseKind::Failed {
+        "failed: "
+    } else {
+        ""
+    };
+    println!(
+        "{:>6} {label}{}",
+        cause.count,
+        escape_for_terminal(&cause.reason)
+    );
+    if !cause.scopes.is_empty() {
+        let mut scopes = Vec::from_iter(&cause.scopes);
+        scopes.sort_by_key(|(_, count)| Reverse(**count));
+        let scopes = scopes
+            .iter()
+            .map(|(scope, count)| format!("{scope} ({count})"));
+        print_detail(&format!(
+            "scopes: {}",
+            abbreviate(scopes.collect(), SCOPES_MAX)
+        ));
+    }
+    if let Some((first, last)) = cause.first_at.as_ref().zip(cause.last_at.as_ref()) {
+        print_detail(&format!(
+            "from {} to {}",
+            format_time(first),
+            format_time(last)
+        ));
+    }
+    match (&cause.example_key, cause.message_ids.first()) {
+        (Some(key), Some(id)) if key != id => {
+            print_detail(&format!("example: {key} (MessageId {id})"))
+        }
+        (_, Some(id)) => print_detail(&format!("example: {id}")),
+        (_, None) => {}
+    }
+}
+
+fn print_reasons_to_stay(reasons: &BTreeMap<String, String>) {
+    let mut ids_by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (id, reason) in reasons {
+        ids_by_reason.entry(reason).or_default().push(id.clone());
+    }
+    for (reason, ids) in ids_by_reason {
+        print_detail(&format!("{}: {reason}", abbreviate(ids, NAMES_MAX)));
+    }
+}
+
+fn print_detail(text: &str) {
+    println!("       {}", escape_for_terminal(text));
+}
+
+/// Joins the first `shown` names, and counts the others.
+fn abbreviate(names: Vec<String>, shown: usize) -> String {
+    match names.len().saturating_sub(shown) {
+        0 => names.join(", "),
+        others => format!("{} and {others} more", names[..shown].join(", ")),
     }
 }

@@ -146,6 +146,16 @@ pub(super) fn not_empty(mapping: &Mapping) -> Option<Finding> {
     let dlq = &mapping.queue.redrive.value()?.dlq;
     let messages = dlq.visible_messages.filter(|messages| *messages > 0)?;
     let retention = dlq.retention.map(show);
+    let from = dlq.arn.as_deref().unwrap_or(&dlq.name);
+    let to = mapping.queue.arn.as_deref().unwrap_or(&mapping.queue.name);
+    let region = Arn::parse(from).map_or("REGION", |arn| arn.region);
+    let (key, key_advice) = match mapping.queue.is_fifo {
+        Some(true) => (
+            " --key message-id",
+            "# If the consumer's key is the deduplication id, do not redrive: have the producer send the messages again.\n",
+        ),
+        _ => ("", ""),
+    };
     Some(Finding {
         severity: Severity::Warning,
         code: "dead-letters-wait",
@@ -159,11 +169,10 @@ pub(super) fn not_empty(mapping: &Mapping) -> Option<Finding> {
             retention.as_deref().unwrap_or("the queue's retention")
         ),
         fix: format!(
-            "inboxctl redrive --dry-run --consumer NAME --from {} --to {}   # after you have fixed the cause\n\
-             # If the database is private, follow \"Messages in the DLQ\" in docs/guide/operating.md instead.\n\
-             # Without lambda-inbox: aws sqs start-message-move-task --source-arn {0}",
-            dlq.arn.as_deref().unwrap_or(&dlq.name),
-            mapping.queue.arn.as_deref().unwrap_or(&mapping.queue.name)
+            "inboxctl redrive --dry-run --consumer NAME --from {from} --to {to}{key}   # shows why they failed\n\
+             # Fix the cause, and run it again without --dry-run. See \"Messages in the DLQ\" in docs/guide/operating.md.\n\
+             {key_advice}\
+             # Without lambda-inbox: aws sqs start-message-move-task --region {region} --source-arn {from}"
         ),
     })
 }
