@@ -1,7 +1,7 @@
 //! What the doctor takes, whom it asks, and how it answers.
 
 use super::{Folder, LONE, SLOW, Said, assert_has, check};
-use serde_json::json;
+use serde_json::{Value, json};
 use wiremock::MockServer;
 
 #[test]
@@ -115,6 +115,58 @@ fn deep_nesting_is_refused() {
     let (open, close) = ("[".repeat(90), "]".repeat(90));
     let text = format!("{LONE}a: &a {open}{close}\nb: {open}*a{close}");
     check(&text).refused(3, "nested too deeply");
+}
+
+#[test]
+fn aliases_that_expand_without_bound_are_refused() {
+    let long = "y".repeat(50_000);
+    let with = |count| format!("{LONE}a: &a [{long}]\nb: [{}]", "*a,".repeat(count));
+    assert_eq!(check(&with(20)).found(), SLOW);
+    check(&with(30_000)).refused(3, "aliases expand to more than 8 MiB");
+}
+
+#[test]
+fn keys_that_are_nested_in_keys_do_not_expand() {
+    let keys = format!("{}a{}", "{".repeat(60), ": 1}".repeat(60));
+    assert_eq!(check(&format!("{LONE}Metadata: {keys}")).found(), SLOW);
+}
+
+#[test]
+fn functions_loops_and_stacks_that_multiply_each_other_are_refused() {
+    let refused = |resources: Value| {
+        let template = json!({"Resources": resources}).to_string();
+        let said = Folder::of(&template).run("t.yaml");
+        said.refused(3, "expand to more than 32 MiB");
+    };
+    let queue = |name| json!({"Type": "AWS::SQS::Queue", "Properties": {"QueueName": name}});
+    let functions: [fn(Value) -> Value; 3] = [
+        |name| json!({"Fn::Sub": ["${N}".repeat(900), {"N": name}]}),
+        |name| json!({"Fn::Join": [name, vec!["-"; 900]]}),
+        |name| json!({"Fn::ToJsonString": {"Fn::ToJsonString": [name]}}),
+    ];
+    for function in functions {
+        let name = (0..25).fold(json!("jobs"), |name, _| function(name));
+        refused(json!({"Jobs": queue(name)}));
+    }
+
+    // Each name is short, but takes twice as long to evaluate as the next.
+    let chain = (0..45).map(|number| {
+        let next = json!({"Ref": format!("Q{}", number + 1)});
+        let name = json!({"Fn::Select": [0, ["jobs", next, next]]});
+        (format!("Q{number}"), queue(name))
+    });
+    refused(chain.collect());
+
+    let items = Vec::from_iter(0..100);
+    let loops = (0..6).fold(
+        json!({"Jobs${V0}": queue(json!("jobs"))}),
+        |inner, level| json!({"Fn::ForEach::Each": [format!("V{level}"), items, inner]}),
+    );
+    refused(loops);
+
+    let itself =
+        json!({"Type": "AWS::CloudFormation::Stack", "Properties": {"TemplateURL": "t.yaml"}});
+    refused(json!({"Me": itself, "Jobs": queue(json!("y".repeat(900_000)))}));
 }
 
 #[test]

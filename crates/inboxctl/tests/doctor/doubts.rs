@@ -103,7 +103,7 @@ fn two_templates_meet_only_if_they_name_the_same_thing() {
         (post(""), alarm.into(), "warning alarm-never-rings", ALL_KNOWN),
         (post(""), alarm.replace("!ImportValue dead", "!GetAtt Dead.QueueName"), "", ALL_KNOWN),
         (post(SLOW), "# nothing yet".into(), SHORT, "b.yaml is empty"),
-        (post(SLOW), "{{ range .Ports }}\nport: 1".into(), SHORT, "b.yaml is neither"),
+        (post(SLOW), "{{ range .Ports }}\nport: 1".into(), SHORT, "b.yaml cannot be read as"),
         (post(""), post("Resources => Resource"), "", "resources in b.yaml: not read"),
     ];
     for (a, b, found, part) in rows {
@@ -215,7 +215,9 @@ fn a_url_stands_for_the_one_file_of_its_name() {
 #[test]
 fn a_broken_template_stops_the_doctor_even_beside_a_good_one() {
     let folder = Folder::with(&[("a.yaml", POST), ("b.yaml", &post("FEED => ["))]);
-    folder.run("a.yaml b.yaml").refused(3, "b.yaml is neither");
+    folder
+        .run("a.yaml b.yaml")
+        .refused(3, "b.yaml cannot be read as");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A parsed template or Terraform plan, and helpers for reading its JSON values.
 
 pub(super) mod yaml;
+mod yaml_limits;
 
 use serde_json::Value;
 use std::io::Read;
@@ -36,7 +37,7 @@ impl File {
             Ok(root) => (root, false),
             Err(_) => {
                 let yaml::Marked { documents, .. } = yaml::read(&text)
-                    .map_err(|error| format!("{path_text} is neither YAML nor JSON: {error}"))?;
+                    .map_err(|error| format!("{path_text} cannot be read as YAML or JSON: {error}"))?;
                 let mut values = documents
                     .iter()
                     .map(yaml::to_json)

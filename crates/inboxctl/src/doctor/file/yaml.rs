@@ -1,16 +1,12 @@
 //! Parses YAML as CloudFormation does, and finds the line number of a key.
 
+use super::yaml_limits::Limits;
 use saphyr::{
     MarkedYamlOwned as Node, ScalarOwned as Scalar, ScalarStyle, ScanError, YamlDataOwned as Yaml,
     YamlLoader,
 };
 use saphyr_parser::{Event, Parser, SpannedEventReceiver};
 use serde_json::{Map, Value, json};
-use std::collections::HashMap;
-
-/// The maximum nesting depth, which matches the JSON parser's limit. Unlimited nesting would
-/// overflow the stack.
-const DEPTH_MAX: usize = 128;
 
 /// Parsed YAML documents in which each node has its position in the source.
 #[derive(Debug, Default)]
@@ -20,35 +16,17 @@ pub(crate) struct Marked {
     pub(crate) duplicate_key_line: Option<usize>,
 }
 
-/// Parses all documents in `text`, and fails if they are nested too deeply.
+/// Parses all documents in `text`, and fails if they are nested too deeply or expand too much.
 pub(crate) fn read(text: &str) -> Result<Marked, ScanError> {
     let mut loader = YamlLoader::default();
     // This second loader rejects duplicate keys, and is used only to locate the first of them.
     let mut strict_loader = YamlLoader::<Node>::default();
     loader.allow_duplicate_keys(true);
-    // An alias (`*a`) is replaced by the node with that anchor (`&a`), so the depth of that node
-    // counts towards the limit. To measure it, track the anchors of the mappings and sequences that
-    // are still open, and the greatest depth reached below each.
-    let mut open_anchors = Vec::new();
-    let mut depths = HashMap::new();
+    let mut limits = Limits::default();
     for event in Parser::new_from_iter(text.chars()) {
         let (mut event, span) = event?;
-        let mut depth = 0;
-        if let Event::MappingStart(anchor, _) | Event::SequenceStart(anchor, _) = event {
-            open_anchors.push(anchor);
-        } else if let Event::MappingEnd | Event::SequenceEnd = event {
-            open_anchors.pop();
-        } else if let Event::Alias(anchor) = event {
-            depth = depths.get(&anchor).copied().unwrap_or(0);
-        }
-        for anchor in open_anchors.iter().rev() {
-            depth += 1;
-            let deepest = depths.entry(*anchor).or_insert(0);
-            *deepest = depth.max(*deepest);
-        }
-        if depth > DEPTH_MAX {
-            return Err(ScanError::new_str(span.start, "nested too deeply"));
-        }
+        let checked = limits.check(&event);
+        checked.map_err(|problem| ScanError::new(span.start, problem))?;
         if let Event::Scalar(scalar, ScalarStyle::Plain, _, None) = &mut event {
             *scalar = from_yaml_1_1(scalar).into();
         }
@@ -137,8 +115,9 @@ pub(crate) fn to_json(node: &Node) -> Value {
 
 fn key_text(node: &Node) -> String {
     let name = to_json(node);
+    // If keys are nested in keys, their backslashes would double at each level.
     name.as_str()
-        .map_or_else(|| name.to_string(), str::to_owned)
+        .map_or_else(|| name.to_string().replace('\\', ""), str::to_owned)
 }
 
 #[cfg(test)]

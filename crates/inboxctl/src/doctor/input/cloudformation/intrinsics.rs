@@ -4,6 +4,7 @@
 //!
 //! Source: AWS CloudFormation Template Reference Guide, "Intrinsic function reference".
 
+use super::budget::{VALUE_BYTES, size_of_value};
 use super::stacks::Template;
 use super::unknown::{
     TAG_DELIMITER, distinct_placeholder, find_unknown_origin, is_opaque, placeholder,
@@ -38,16 +39,30 @@ impl<'a> Template<'a> {
     pub(super) fn evaluate(self, node: &Value) -> Option<Value> {
         let depth = &self.stacks.depth;
         let has_cycle = &self.stacks.has_cycle;
+        let unknown = || Some(json!(placeholder("a template that refers to itself")));
+        let is_outermost = depth.get() == 0;
+        if is_outermost {
+            self.stacks.budget.begin_value();
+        }
         // Once a cycle is detected, give up on the whole value. Otherwise each of its other
         // branches could recurse to the depth limit too.
-        has_cycle.set(depth.get() > DEPTH_MAX || depth.get() > 0 && has_cycle.get());
-        if has_cycle.get() {
-            return Some(json!(placeholder("a template that refers to itself")));
+        has_cycle.set(depth.get() > DEPTH_MAX || !is_outermost && has_cycle.get());
+        if has_cycle.get() || self.stacks.budget.is_exceeded() {
+            return unknown();
         }
         depth.set(depth.get() + 1);
         let value = self.evaluate_node(node);
         depth.set(depth.get() - 1);
-        value
+        // A value in a cycle would grow at each level on the way back.
+        match has_cycle.get() && !is_outermost {
+            true => unknown(),
+            false => value,
+        }
+    }
+
+    /// Counts bytes that a function produces. Returns `None` if the templates are too large.
+    fn spend(self, bytes: usize) -> Option<()> {
+        self.stacks.budget.spend_on_value(bytes)
     }
 
     fn evaluate_node(self, node: &Value) -> Option<Value> {
@@ -107,11 +122,10 @@ impl<'a> Template<'a> {
             "Condition" => Some(self.condition(text)),
             _ => {
                 let argument = self.evaluate(argument).unwrap_or_default();
-                let fallback = || unknown_result(&argument, &argument);
-                Some(
-                    self.apply_intrinsic(name, &argument)
-                        .unwrap_or_else(fallback),
-                )
+                let result = self.apply_intrinsic(name, &argument);
+                let result = result.unwrap_or_else(|| unknown_result(&argument, &argument));
+                self.spend(size_of_value(&result))?;
+                Some(result)
             }
         }
     }
@@ -133,11 +147,14 @@ impl<'a> Template<'a> {
             "Fn::Join" => {
                 let parts: Option<Vec<String>> =
                     argument.get(1)?.as_array()?.iter().map(text).collect();
-                Some(json!(parts?.join(argument.get(0)?.as_str()?)))
+                let (parts, delimiter) = (parts?, argument.get(0)?.as_str()?);
+                self.spend(parts.len() * delimiter.len())?;
+                Some(json!(parts.join(delimiter)))
             }
             "Fn::Split" => {
                 let whole = argument.get(1)?.as_str()?;
                 let parts = whole.split(argument.get(0)?.as_str()?);
+                self.spend(parts.clone().count() * VALUE_BYTES)?;
                 (!is_opaque(whole)).then(|| parts.collect())
             }
             "Fn::Select" => {
@@ -302,7 +319,7 @@ impl<'a> Template<'a> {
         while let Some((before, after)) = rest.split_once("${") {
             let (name, after) = after.split_once('}')?;
             result += before;
-            result += &match (
+            let value = match (
                 variables.and_then(|variables| variables.get(name)),
                 name.strip_prefix('!'),
             ) {
@@ -311,6 +328,8 @@ impl<'a> Template<'a> {
                 (None, None) if name.contains('.') => text(&self.get_att(name))?,
                 (None, None) => text(&self.resolve_ref(name))?,
             };
+            self.spend(value.len())?;
+            result += &value;
             rest = after;
         }
         Some(result + rest)

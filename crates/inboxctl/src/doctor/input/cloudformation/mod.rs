@@ -1,5 +1,6 @@
 //! Reads SAM and CloudFormation templates, including those that CDK synthesizes.
 
+mod budget;
 mod caches;
 mod guesses;
 mod intrinsics;
@@ -50,7 +51,9 @@ pub(super) fn deployments(
         .templates()
         .for_each(|template| drop(deployment(template)));
     stacks.conditions.take();
-    Ok(stacks.templates().map(deployment).collect())
+    let deployments = stacks.templates().map(deployment).collect();
+    stacks.budget.check()?;
+    Ok(deployments)
 }
 
 /// Rejects a `--parameter` if no template declares it or its value is not in `AllowedValues`,

@@ -1,11 +1,12 @@
 //! Finds all stacks in the given files, including nested stacks, and collects their exports.
 
+use super::budget::size_of_value;
 use super::loops;
 use super::stacks::{Export, Stack, Stacks, Template};
 use super::unknown::for_display;
 use crate::doctor::file::{File, entries, text};
 use lambda_inbox_connect::facts::NESTED_RESOURCES_MAX;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ fn with_nested_stacks<'a>(
     };
     let mut pending: Vec<_> = top_level.map(|file| (Arc::clone(file), None)).collect();
     pending.reverse();
+    let mut nested_paths = HashSet::new();
     while let Some((file, parent)) = pending.pop() {
         let index = stacks.all.len();
         let root = file.root.clone();
@@ -56,11 +58,20 @@ fn with_nested_stacks<'a>(
             return Err(format!("{path} is nested too often: does it nest itself?"));
         }
         stacks.all.push(Stack { file, root, parent });
-        stacks.all[index].root = loops::expand(stacks.template(index));
+        let unexpanded = stacks.template(index);
+        stacks.all[index].root = loops::expand(unexpanded, unexpanded.root);
+        stacks.budget.check()?;
         let template = stacks.template(index);
         for id in template.ids_of_type(STACK_TYPES) {
-            let child = nested_template(template, id, files).transpose()?;
-            pending.extend(child.map(|file| (file, Some((index, id.to_owned())))));
+            let Some(child) = nested_template(template, id, files).transpose()? else {
+                continue;
+            };
+            // Only further copies of a file count as expansion.
+            if !nested_paths.insert(child.path.clone()) {
+                stacks.budget.spend(size_of_value(&child.root));
+                stacks.budget.check()?;
+            }
+            pending.push((child, Some((index, id.to_owned()))));
         }
     }
     Ok(stacks)

@@ -1,5 +1,6 @@
 //! A set of stacks that are evaluated together, so that references between them can be resolved.
 
+use super::budget::Budget;
 use crate::doctor::file::File;
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
@@ -26,6 +27,7 @@ pub(super) struct Stacks {
     pub(super) depth: Cell<usize>,
     /// Whether the current evaluation has exceeded the depth limit, which indicates a cycle.
     pub(super) has_cycle: Cell<bool>,
+    pub(super) budget: Budget,
 }
 
 /// One instance of a template. A file that is nested twice results in two stacks.
