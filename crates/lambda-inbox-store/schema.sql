@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 29.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 30.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. docs/reference/schema.md explains each
 -- table and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -76,6 +76,9 @@ CREATE TABLE lambda_inbox.inbox_call (
     check_after_seconds double precision NOT NULL,
     result text,
     used_at timestamp with time zone,
+    result_kind text,
+    scope text COLLATE "C",
+    CHECK ((result_kind = ANY (ARRAY['text'::text, 'json'::text, 'missing'::text]))) NOT VALID,
     PRIMARY KEY (id, name, consumer)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_analyze_scale_factor=0.02);
 CREATE INDEX inbox_call_attempt ON lambda_inbox.inbox_call (attempt) WHERE (result IS NULL);
@@ -192,7 +195,7 @@ CREATE TABLE lambda_inbox.outbox_salt (
     PRIMARY KEY (is_the_row)
 );
 
-CREATE OR REPLACE FUNCTION lambda_inbox.begin_call(consumer text, name text, id text, attempt uuid, check_after_seconds double precision, replaces uuid)
+CREATE OR REPLACE FUNCTION lambda_inbox.begin_call(consumer text, name text, id text, attempt uuid, check_after_seconds double precision, replaces uuid, scope text DEFAULT NULL::text)
  RETURNS text
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -212,9 +215,14 @@ BEGIN
         RAISE invalid_parameter_value USING MESSAGE = format('the delay before a check must be 0 to 43200 seconds, but is %s', $5);
     END IF;
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
-    IF stored.result IS NOT NULL THEN
+    IF stored.scope <> $7 THEN
+        RETURN json_build_object('state', 'other_scope', 'reason', format(
+            '%s was recorded for the scope %s, but this message has the scope %s, so the call was not made: if the scopes are tenants, '
+            'put the tenant in the call''s ID as docs/guide/calling-services.md describes, and if they share the call on purpose, enable '
+            'its option `shared`', label, to_json(stored.scope), to_json($7)));
+    ELSIF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result);
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind);
     ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -224,16 +232,17 @@ BEGIN
         ELSIF stored.attempt IS DISTINCT FROM $6 THEN
             RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'reason', format(
                 'the outcome of %s is unknown, so it was not repeated: find out whether the service has acted, run '
-                '`inboxctl calls done %2$s --result VALUE` or `inboxctl calls not-done %2$s`, and redrive the message', label, stored.attempt));
+                '`inboxctl calls done %2$s --result VALUE` (--result-json if the result is not a string) or `inboxctl calls not-done %2$s`, '
+                'and redrive the message', label, stored.attempt));
         END IF;
     END IF;
     IF $4 IS NULL THEN
         RETURN json_build_object('state', 'retry', 'reason', format(
             '%s was not started, because it might not finish before the function''s timeout', label));
     END IF;
-    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
-    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
+    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5, $7)
+    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5, scope = $7
     -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
     WHERE inbox_call.attempt = stored.attempt;
     IF NOT FOUND THEN
@@ -500,7 +509,7 @@ BEGIN
     RETURN CASE WHEN inserted + 1 = jsonb_array_length(messages) THEN transaction_id END;
 END $function$;
 
-CREATE OR REPLACE FUNCTION lambda_inbox.end_call(consumer text, name text, id text, attempt uuid, result bytea)
+CREATE OR REPLACE FUNCTION lambda_inbox.end_call(consumer text, name text, id text, attempt uuid, result bytea, kind text DEFAULT NULL::text, scope text DEFAULT NULL::text)
  RETURNS text
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -511,7 +520,9 @@ AS $function$
 #variable_conflict use_column
 DECLARE
     call_id text := "lambda_inbox".lock_call($1, $2, $3);
-    stored text;
+    new_result text;
+    new_kind text := $6;
+    stored record;
 BEGIN
     IF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
@@ -519,20 +530,29 @@ BEGIN
         RETURN json_build_object('result', NULL);
     END IF;
     BEGIN
-        stored := CASE
-            WHEN octet_length($5) <= 512 THEN convert_from($5, 'UTF8')
+        -- Callers without a kind mark a complete result of more than 512 bytes with the byte 0xFF, as file 27 explains.
+        new_result := CASE
+            WHEN octet_length($5) <= (CASE WHEN $6 IS NULL THEN 512 ELSE 256 * 1024 END) THEN convert_from($5, 'UTF8')
             WHEN get_byte($5, 0) = 255 AND octet_length($5) <= 1 + 256 * 1024 THEN convert_from(substr($5, 2), 'UTF8')
-            ELSE ''
         END;
     EXCEPTION WHEN data_exception THEN
-        stored := '';
+        new_result := NULL;
     END;
-    -- A late result counts even if its attempt has been replaced or deleted.
-    INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, stored, clock_timestamp())
-    ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, excluded.result), used_at = excluded.used_at
-    RETURNING c.result INTO stored;
-    RETURN json_build_object('result', stored);
+    IF new_result IS NULL THEN
+        new_result := '';
+        new_kind := 'missing';
+    END IF;
+    -- A late result counts even if its attempt has been replaced or deleted, unless another scope has recorded the call since.
+    INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, result_kind, scope)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, new_result, clock_timestamp(), new_kind, $7)
+    ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, new_result), used_at = excluded.used_at,
+        result_kind = CASE WHEN c.result IS NULL THEN new_kind ELSE c.result_kind END
+    WHERE (c.scope <> $7) IS NOT TRUE
+    RETURNING c.result, c.result_kind INTO stored;
+    IF NOT FOUND THEN
+        RETURN json_build_object('result', new_result, 'kind', new_kind);
+    END IF;
+    RETURN json_build_object('result', stored.result, 'kind', stored.result_kind);
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.failed_before(consumer text, ids uuid[])
@@ -1690,21 +1710,34 @@ BEGIN
     END IF;
 
     -- The handled message's key was forgotten or pruned, and the row of its first run is still there.
-    IF EXISTS (
-        SELECT FROM "lambda_inbox".outbox AS o
-        WHERE o.id = id
-            AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM (group_id, body, attributes - 'traceparent')
-    ) THEN
-        -- A row that a person has skipped stays so. A row that waits is not locked, because a sender may hold it.
-        UPDATE "lambda_inbox".outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
-        WHERE o.id = id AND o.status = 'sent';
-    ELSE
-        -- The receiver gets both under one id, so it reports a mismatch and books nothing twice.
+    IF NOT "lambda_inbox".publish_again(id, group_id, body, attributes) THEN
+        -- The receiver gets both under one id, so it reports a mismatch instead of processing both.
         row_id := fresh;
         INSERT INTO "lambda_inbox".outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
         VALUES (row_id, destination, group_id, body, attributes || jsonb_build_object('inbox-id', id), delay_seconds,
             nullif(trace, ''), place);
     END IF;
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.publish_again(id uuid, group_id text, body text, attributes jsonb)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+BEGIN
+    IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user), '"lambda_inbox".outbox', 'INSERT') THEN
+        RAISE insufficient_privilege USING MESSAGE = 'publishing requires the INSERT privilege on the table outbox';
+    ELSIF NOT EXISTS (
+        SELECT FROM "lambda_inbox".outbox AS o
+        WHERE o.id = $1 AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM ($2, $3, $4 - 'traceparent')
+    ) THEN
+        RETURN false;
+    END IF;
+    -- A row that an operator has skipped stays skipped. A waiting row is not locked, because a sender may hold its lock.
+    UPDATE "lambda_inbox".outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
+    WHERE o.id = $1 AND o.status = 'sent';
+    RETURN true;
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.publish_for(consumer text, cause jsonb, earlier integer, destination text, body text, attributes jsonb, group_id text, delay_seconds integer, trace text, fresh_id boolean, maximum_size integer, OUT id uuid, OUT row_id uuid)
@@ -1866,7 +1899,7 @@ AS $function$
     WHERE id = ANY ($2);
 $function$;
 
-CREATE OR REPLACE FUNCTION lambda_inbox.replace_result(only_attempt uuid, new_result text, may_overwrite boolean DEFAULT false, only_consumer text DEFAULT NULL::text)
+CREATE OR REPLACE FUNCTION lambda_inbox.replace_result(only_attempt uuid, new_result text, may_overwrite boolean DEFAULT false, only_consumer text DEFAULT NULL::text, kind text DEFAULT NULL::text)
  RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone)
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -1878,8 +1911,8 @@ DECLARE
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'replacing a result requires the DELETE privilege on the table inbox, which the prune''s role has';
-    ELSIF (octet_length(convert_to(new_result, 'UTF8')) BETWEEN 1 AND 256 * 1024) IS NOT TRUE THEN
-        RAISE invalid_parameter_value USING MESSAGE = 'the new result must not be empty, and can have at most 256 KiB';
+    ELSIF (octet_length(convert_to(new_result, 'UTF8')) <= 256 * 1024 AND (new_result <> '' OR kind = 'text')) IS NOT TRUE THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the new result can have at most 256 KiB, and only text can be empty';
     END IF;
     -- No constraint makes an attempt unique, so a copied call can have several rows.
     FOR stored IN SELECT * FROM "lambda_inbox".inbox_call AS c
@@ -1889,14 +1922,14 @@ BEGIN
             RAISE object_not_in_prerequisite_state USING MESSAGE = format(
                 'the attempt %s already has a result: to overwrite it, pass --replace to inboxctl', only_attempt);
         END IF;
-        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, used_at = clock_timestamp()
+        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, result_kind = kind, used_at = clock_timestamp()
         WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
         RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at;
     END LOOP;
     PERFORM "lambda_inbox".flush();
 END $function$;
 
-CREATE OR REPLACE FUNCTION lambda_inbox.resolve_call(attempt uuid, is_done boolean, result text DEFAULT ''::text)
+CREATE OR REPLACE FUNCTION lambda_inbox.resolve_call(attempt uuid, is_done boolean, result text DEFAULT ''::text, kind text DEFAULT NULL::text)
  RETURNS void
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -1925,7 +1958,9 @@ BEGIN
         RAISE object_in_use USING MESSAGE = format(
             'the attempt %s may still be running: wait %s s, and then ask the service again', $1, ceil(seconds_left));
     ELSIF is_done THEN
-        UPDATE "lambda_inbox".inbox_call SET result = $3, used_at = clock_timestamp() WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
+        UPDATE "lambda_inbox".inbox_call SET result = $3, used_at = clock_timestamp(),
+            result_kind = coalesce($4, CASE WHEN $3 = '' THEN 'missing' END)
+        WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
     ELSE
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
     END IF;

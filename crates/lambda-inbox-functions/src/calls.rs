@@ -5,6 +5,7 @@ use crate::error::FunctionError;
 use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_store::inspect::{NewResult, replace_result, resolve_call, unknown_calls};
+use lambda_inbox_store::{CallResult, ResultKind};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -49,10 +50,15 @@ pub enum CallResolution {
     Done {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
-        /// What `once` returns to the handler, such as the charge's ID. The default is an empty
-        /// string. If the call is already done but its result is empty, this supplies the result.
+        /// The string that `once` returns to the handler, such as the charge's ID. Without a result,
+        /// a handler that needs one fails. This also supplies the missing result of a call that is
+        /// already done.
         #[cfg_attr(feature = "clap", arg(long, value_name = "VALUE"))]
         result: Option<String>,
+        /// Whether the result is the JSON of any value, instead of a string.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        #[cfg_attr(feature = "clap", arg(long, requires = "result"))]
+        is_json: bool,
         /// Overwrite the result if the call already has one.
         // Omitted if false, because an older operate function refuses unknown fields.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -70,10 +76,11 @@ pub enum CallResolution {
 // These constructors exist for `inboxctl`, and are not stable.
 #[doc(hidden)]
 impl CallResolution {
-    pub fn done(attempt: String, result: Option<String>, replace: bool) -> Self {
+    pub fn done(attempt: String, result: Option<String>, is_json: bool, replace: bool) -> Self {
         Self::Done {
             attempt,
             result,
+            is_json,
             replace,
         }
     }
@@ -109,25 +116,25 @@ async fn list_or_resolve(
     let pg = &mut connect(schema, until).await?;
     let (attempt, result) = match &command.resolve {
         Some(CallResolution::Done {
-            attempt, result, ..
-        }) => (
-            Some(attempt.as_str()),
-            Some(result.as_deref().unwrap_or("")),
-        ),
-        Some(CallResolution::NotDone { attempt }) => (Some(attempt.as_str()), None),
+            attempt,
+            result,
+            is_json,
+            ..
+        }) => (Some(attempt), Some(result_of(result.as_deref(), *is_json)?)),
+        Some(CallResolution::NotDone { attempt }) => (Some(attempt), None),
         None => (None, None),
     };
+    let attempt = attempt.map(String::as_str);
+    let result = result.as_ref();
     let consumer = command.consumer.as_deref();
     let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
     let found = unknown_calls(pg, schema, consumer, attempt, limit, TIMEOUT).await;
     let (mut calls, has_more) = found.map_err(FunctionError::Calls)?;
     if calls.is_empty()
         && let Some(CallResolution::Done {
-            attempt,
-            result: Some(result),
-            replace,
+            attempt, replace, ..
         }) = &command.resolve
-        && !result.is_empty()
+        && let Some(result) = result.filter(|result| **result != CallResult::MISSING)
     {
         let new = NewResult {
             attempt,
@@ -163,4 +170,22 @@ async fn list_or_resolve(
         }
     }
     Ok(CallsAnswer { calls, has_more })
+}
+
+/// Returns the result to store. The errors do not quote it, because they may be logged.
+fn result_of(text: Option<&str>, is_json: bool) -> Result<CallResult, FunctionError> {
+    let Some(text) = text else {
+        return Ok(CallResult::MISSING);
+    };
+    let is_valid_json = serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
+    let kind = match is_json {
+        true if is_valid_json => ResultKind::Json,
+        true => return Err(FunctionError::ResultNotJson),
+        // A handler that expects an object could commit without noticing that it has a string.
+        false if is_valid_json && text.trim_start().starts_with(['{', '[']) => {
+            return Err(FunctionError::ResultLooksLikeJson);
+        }
+        false => ResultKind::Text,
+    };
+    Ok(CallResult::new(kind, text.to_owned()))
 }

@@ -11,7 +11,7 @@ use crate::sql::literal::Arguments;
 use crate::sql::template::Template;
 use lambda_inbox_connect::sqlstate;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -22,11 +22,8 @@ use uuid::Uuid;
 /// longer than the SQL functions' lock timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// `end_call` stores an empty result in place of one that is longer than this.
+/// The size of the longest result that `end_call` stores.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
-
-/// A longer result must follow the byte 0xFF, which tells `end_call` that it has not been cut off.
-const UNMARKED_BYTES_MAX: usize = 512;
 
 /// One attempt to make a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,16 +33,19 @@ pub struct CallAttempt {
     pub name: String,
     /// What the call is for, such as a payment attempt's ID.
     pub id: String,
+    /// The scope that owns the call, such as a tenant, or `None` if any message may use it.
+    scope: Option<String>,
     attempt: String,
 }
 
 impl CallAttempt {
     /// Creates an attempt with a new random ID.
-    pub fn new(consumer: Consumer, name: String, id: String) -> Self {
+    pub fn new(consumer: Consumer, name: String, id: String, scope: Option<String>) -> Self {
         Self {
             consumer,
             name,
             id,
+            scope,
             attempt: Uuid::now_v7().to_string(),
         }
     }
@@ -58,6 +58,50 @@ impl CallAttempt {
     }
 }
 
+/// A call's result, as the table has it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct CallResult {
+    /// The result's text, which is empty if it is missing.
+    #[serde(rename = "result")]
+    pub text: String,
+    /// How to read `text`. If an earlier release has stored the result, this is `None`, and only
+    /// the handler knows whether it is JSON.
+    pub kind: Option<ResultKind>,
+}
+
+impl CallResult {
+    /// The result of a call that is done, but whose value could not be stored or is not known.
+    pub const MISSING: Self = Self::new(ResultKind::Missing, String::new());
+
+    /// Creates a result of the given kind.
+    pub const fn new(kind: ResultKind, text: String) -> Self {
+        Self {
+            text,
+            kind: Some(kind),
+        }
+    }
+
+    pub(crate) fn kind_name(&self) -> Option<&'static str> {
+        self.kind.map(|kind| match kind {
+            ResultKind::Text => "text",
+            ResultKind::Json => "json",
+            ResultKind::Missing => "missing",
+        })
+    }
+}
+
+/// How to read a [`CallResult`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ResultKind {
+    /// The text is the value itself.
+    Text,
+    /// The text is the value's JSON.
+    Json,
+    /// The value is not available.
+    Missing,
+}
+
 /// What [`Store::begin_call`] has decided.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
@@ -65,9 +109,11 @@ pub enum CallState {
     /// The attempt is on disk and on the synchronous standbys, so the call may be made.
     Call,
     /// The service has already acted.
-    Done {
-        /// The stored result.
-        result: String,
+    Done(CallResult),
+    /// A message with another scope has recorded the call.
+    OtherScope {
+        /// The explanation for the log, which names both scopes.
+        reason: String,
     },
     /// The call must not be made now.
     Retry {
@@ -81,11 +127,6 @@ pub enum CallState {
         /// The explanation for the log, which names the commands that resolve the call.
         reason: String,
     },
-}
-
-#[derive(Deserialize)]
-struct Ended {
-    result: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -111,8 +152,9 @@ impl Store {
             .arguments()
             .text(has_time.then_some(&call.attempt))
             .text(Some(&check_after.as_secs_f64().to_string()))
-            .text(replaces);
-        self.query_on_spare("begin_call(?1, ?2, ?3, ?4, ?5, ?6)", &arguments, until)
+            .text(replaces)
+            .text(call.scope.as_deref());
+        self.query_on_spare("begin_call(?1, ?2, ?3, ?4, ?5, ?6, ?7)", &arguments, until)
             .await
     }
 
@@ -124,23 +166,23 @@ impl Store {
     pub async fn end_call(
         &self,
         call: &CallAttempt,
-        result: Option<&str>,
+        result: Option<&CallResult>,
         until: Instant,
-    ) -> Result<Option<String>, CallRecordError> {
-        let mut arguments = call.arguments().text(Some(&call.attempt));
-        if let Some(result) = result {
-            arguments = match result.len() {
-                length if length <= UNMARKED_BYTES_MAX => arguments.bytes(result.as_bytes()),
-                length if length <= RESULT_BYTES_MAX => {
-                    arguments.bytes(&[&[0xFF], result.as_bytes()].concat())
-                }
-                _ => arguments.bytes(&[]),
-            };
-        }
-        let ended: Ended = self
-            .query_on_spare("end_call(?1, ?2, ?3, ?4, ?5)", &arguments, until)
-            .await?;
-        Ok(ended.result)
+    ) -> Result<Option<CallResult>, CallRecordError> {
+        let arguments = call.arguments().text(Some(&call.attempt));
+        let Some(result) = result else {
+            let query = self.query_on_spare("end_call(?1, ?2, ?3, ?4, NULL)", &arguments, until);
+            return query.await.map(|IgnoredAny| None);
+        };
+        let missing = CallResult::MISSING;
+        let fits = result.text.len() <= RESULT_BYTES_MAX;
+        let result = if fits { result } else { &missing };
+        let arguments = arguments
+            .bytes(result.text.as_bytes())
+            .text(result.kind_name())
+            .text(call.scope.as_deref());
+        self.query_on_spare("end_call(?1, ?2, ?3, ?4, ?5, ?6, ?7)", &arguments, until)
+            .await
     }
 
     /// Returns the ID of the call's stored attempt, or `None` if the query fails.

@@ -32,7 +32,7 @@ mod schema;
 mod sql;
 mod tables;
 
-pub use calls::{CallAttempt, CallRecordError, CallState};
+pub use calls::{CallAttempt, CallRecordError, CallResult, CallState, ResultKind};
 pub use claim::{
     BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, FreshRow,
     Hints, Limits, Next, RowClaim, Settled, Statement, StatementError, is_idle, nested,

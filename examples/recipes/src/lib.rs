@@ -11,5 +11,6 @@ pub mod other_client;
 pub mod record;
 pub mod sea;
 pub mod setup;
+pub mod tenants;
 pub mod traces;
 pub mod wrapper;

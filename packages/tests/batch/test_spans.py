@@ -100,7 +100,7 @@ class Spans(unittest.TestCase):
         for sent, outcome, error in (known, "duplicate", {}), (good, "processed", {}), (bad, "failed", {"error.type": "failed"}):
             span, ids = self.span_of(sent), dict.fromkeys(["messaging.message.id", "lambda_inbox.key"], sent["messageId"])
             self.assertEqual((span["name"], span["kind"], span["parent"]), ("process payments", "CONSUMER", batch["id"]))
-            self.assertEqual(span["attributes"], shared | ids | error | {"lambda_inbox.outcome": outcome})
+            self.assertEqual(span["attributes"], shared | ids | error | {"lambda_inbox.scope": "sqs", "lambda_inbox.outcome": outcome})
             self.assertEqual(span["links"], [PRODUCER] if sent is good else [])
         for sent in good, bad:
             for what in ["work"] if self.form in ("dynamodb", "redis") else ["work", "query"]:

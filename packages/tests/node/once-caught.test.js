@@ -24,13 +24,26 @@ async function run(work, db = shop.pool) {
   return (await deliver(handler, orders('a')))[0];
 }
 
-test("the call's own error, NotDone, an invalid ID and an unknown outcome can be caught", async () => {
-  await run((once) =>
-    Promise.allSettled([once('a', failing(new Error('reset'))), once('b', failing(new NotDone())), once(' '), once('\0')]),
-  );
-  await ageAttempts();
-  await run((once) => assert.rejects(once('a'), Permanent));
+test('NotDone and an invalid ID can be caught, and an optional call can catch its own error', async () => {
+  await run((once) => Promise.allSettled([once('b', failing(new NotDone())), once(' '), once('\0')]));
+  await run((once) => once('a', () => failing(new Error('reset'))().catch(ignore)));
   assert.deepEqual(await shop.booked(), ['row', 'row']);
+});
+
+test('a message does not commit while its call may have acted', async () => {
+  const assertFails = async (work, cause) => assert.match((await run(work)).reason, new RegExp(`inside the call.*${cause}`));
+  await assertFails((once) => once('a', failing(new Error('reset'))).catch(ignore), 'reset');
+  await ageAttempts();
+  await assertFails((once) => once('a').catch(ignore), 'inboxctl calls done');
+  await assertFails((once) => once('a', undefined, { check: failing(new Error('status 503')) }).catch(ignore), 'status 503');
+  await assertFails((once) => Promise.race([once('slow'), 'timed out']), '');
+  assert.deepEqual([cards.charged, await shop.booked()], [['slow'], []]);
+});
+
+test('a handler may resolve an unknown outcome itself', async () => {
+  const options = { check: () => 'sent', checkAfterSeconds: 0 };
+  await run((once) => once('a', failing(new Error('reset')), options).catch(() => once('a', undefined, options)));
+  assert.deepEqual([cards.charged, await shop.booked()], [[], ['row']]);
 });
 
 test('an attempt that may be running retries the message, whatever the handler makes of the error', async () => {

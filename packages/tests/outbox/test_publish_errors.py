@@ -18,7 +18,7 @@ BODY = "secret|c2VjcmV0"
 # What runs before publish in its transaction, the destination, the SQLSTATE, and a part of the error's text.
 CASES = [
     ("SELECT 'nothing'", f"{QUEUE}.fifo", "22023", "give the message a group"),
-    ("SELECT set_config('role', 'pg_monitor', true)", QUEUE, "42501", "denied for schema lambda_inbox; run the migrations"),
+    ("SELECT set_config('role', 'pg_monitor', true)", QUEUE, "42501", "denied for schema lambda_inbox; grant the current role"),
     ("SELECT set_config('transaction_read_only', 'on', true)", QUEUE, "25006", "read-only transaction"),
 ]
 

@@ -1,4 +1,4 @@
-"""The runbooks' SQL keeps the calls of `once` through a rename and a restore, and deletes only the chosen call."""
+"""The runbooks' SQL keeps the calls of `once` through a rename and a restore, and deletes only the chosen call. Also the SQL for tenants."""
 
 import json
 import os
@@ -6,7 +6,9 @@ import re
 import subprocess
 import tempfile
 import unittest
+import uuid
 
+import psycopg
 from support import ROOT, Database, find_program
 
 
@@ -23,7 +25,7 @@ def begin(database: Database, consumer: str, order_id: str) -> dict[str, str]:
 class Runbooks(unittest.TestCase):
     def setUp(self) -> None:
         self.database = self.new_database()
-        self.database.one("SELECT lambda_inbox.end_call('payments', 'charge', 'paid', gen_random_uuid(), 'ch-1')")
+        self.database.one("SELECT lambda_inbox.end_call('payments', 'charge', 'paid', gen_random_uuid(), 'ch-1', 'text', 'north')")
         begin(self.database, "payments", "lost")
 
     def new_database(self) -> Database:
@@ -32,15 +34,16 @@ class Runbooks(unittest.TestCase):
         return database
 
     def assert_has_the_calls(self, database: Database, consumer: str) -> None:
-        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1"})
+        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1", "kind": "text"})
+        self.assertEqual(database.one(f"SELECT scope FROM lambda_inbox.inbox_call WHERE (consumer, id) = ('{consumer}', 'paid')"), "north")
         self.assertEqual(begin(database, consumer, "lost")["state"], "unknown")
 
     def test_a_new_name_gets_the_calls_and_resolves_them_separately(self) -> None:
         for _ in range(2):
             self.database.connection.execute(sql_after("consumer-names.md", "## Copy the calls"))
         self.assert_has_the_calls(self.database, "billing")
-        self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2')")
-        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2"})
+        self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2', 'text')")
+        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2", "kind": "text"})
         self.assert_has_the_calls(self.database, "payments")
 
     def copy_calls_to(self, restored: Database) -> None:
@@ -70,11 +73,11 @@ class Runbooks(unittest.TestCase):
 
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
         self.database.connection.execute(sql_after("restore.md", "If the old database is gone"))
-        self.assertEqual(begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT"})
+        self.assertEqual(begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT", "kind": "text"})
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:
         result = json.dumps("line\n" * 200)
-        self.database.connection.execute(sql_after("restore.md", "more than 512 bytes").replace("THE_LONG_RESULT", result))
+        self.database.connection.execute(sql_after("restore.md", "If the old database is gone").replace("THE_RESULT", result))
         self.assertEqual(begin(self.database, "payments", "order-7")["result"], result)
 
     def test_reprocessing_deletes_only_the_chosen_call(self) -> None:
@@ -83,3 +86,31 @@ class Runbooks(unittest.TestCase):
         deleted = self.database.connection.execute(sql_after("reprocess.md", "delete the call"))
         self.assertEqual(deleted.rowcount, 1)
         self.assertEqual(begin(self.database, "payments", "order-7")["state"], "call")
+
+    def test_the_tenant_is_added_to_the_id_without_repeating_a_call(self) -> None:
+        def state(tenant: str, id: str) -> str:
+            sql = f"SELECT lambda_inbox.begin_call('shipping', 'label', '{id}', gen_random_uuid(), 0, NULL, {tenant})"
+            return json.loads(self.database.one(sql))["state"]
+
+        self.assertEqual([state("'north'", "7"), state("'south'", "7"), state("NULL", "8")], ["call", "other_scope", "call"])
+        change = sql_after("../guide/calling-services.md", "### Calls and tenants")
+        with self.assertRaisesRegex(psycopg.Error, "no scope"):
+            self.database.connection.execute(change)
+        self.database.connection.execute("UPDATE lambda_inbox.inbox_call SET scope = 'south' WHERE id = '8'")
+        for _ in range(2):
+            self.database.connection.execute(change)
+        self.assertEqual([state("'north'", "north/7"), state("'south'", "south/8"), state("'south'", "south/7")], ["unknown", "unknown", "call"])
+
+    def test_a_tenants_role_publishes_a_message_again_but_cannot_read_it(self) -> None:
+        role, connection = f"tenant_{uuid.uuid4().hex}", self.database.connection
+        publish = "SELECT lambda_inbox.publish('arn:aws:sqs:eu-west-1:111122223333:labels.fifo', 'label', '{}', 'g')"
+        cause = "SET LOCAL inbox.cause = '[\"shipping\", \"north\", \"7\", \"00\"]'; SET LOCAL inbox.published = '{}'"
+        with connection.transaction(force_rollback=True):
+            connection.execute(f"CREATE ROLE {role}; GRANT {role} TO CURRENT_USER")
+            connection.execute(sql_after("../recipes/frameworks.md", "needs only these grants").replace("tenant_role", role))
+            for _ in range(2):
+                connection.execute(f"UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now(); {cause}")
+                connection.execute(f"SET LOCAL ROLE {role}; {publish}; RESET ROLE")
+            self.assertEqual(connection.execute("SELECT status FROM lambda_inbox.outbox").fetchall(), [("waiting",)])
+            with self.assertRaises(psycopg.errors.InsufficientPrivilege):
+                connection.execute(f"SET LOCAL ROLE {role}; TABLE lambda_inbox.outbox")

@@ -1,5 +1,6 @@
 """Which errors of `once` a handler can catch and still commit."""
 
+import asyncio
 from contextlib import suppress
 from functools import partial
 
@@ -18,19 +19,37 @@ async def best_effort(context, instead=None):
 
 
 class Caught(Calling):
-    def test_the_calls_own_error_not_done_an_invalid_id_and_an_unknown_outcome_can_be_caught(self):
+    def test_not_done_and_an_invalid_id_can_be_caught(self):
         async def work(context):
-            for id, error in ("1", OSError()), ("2", NotDone()), (" ", OSError()), ("\0", OSError()):
-                with self.assertRaises((OSError, RuntimeError)):
+            for id, error in ("2", NotDone()), (" ", OSError()), ("\0", OSError()):
+                with self.assertRaises(RuntimeError):
                     await context.once(raising(error), id)
 
+        self.for_each(BOTH_KINDS, lambda name: self.assert_ends(self.send(self.function(name, work)), "processed"))
+
+    def test_a_message_does_not_commit_while_its_call_may_have_acted(self):
+        async def work(context, **options):
+            with suppress(Exception):
+                await context.once(raising(OSError("reset")), **options)
+            await context.write("unpaid")
+
         def test(name):
-            self.assert_ends(self.send(self.function(name, work)), "processed")
-            self.age_attempts()
-            self.assert_ends(self.send(self.function(name, best_effort)), "processed")
-            self.assertEqual((self.charges, self.effects()), ([], ["row"]))
+            for options, cause in ({}, "reset"), ({}, "inboxctl calls done"), ({"check": raising(OSError("status 503"))}, "status 503"):
+                self.assert_ends(self.send(self.function(name, partial(work, **options))), "failed", f"inside the call.*{cause}")
+                self.age_attempts()
+            self.assertEqual(self.effects(), [])
 
         self.for_each(BOTH_KINDS, test)
+
+    def test_a_message_does_not_commit_after_its_call_was_cancelled(self):
+        async def work(context):
+            async def call():
+                task.cancel()
+
+            task = asyncio.create_task(context.once(call))
+            await asyncio.wait([task])
+
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", "was cancelled")
 
     def test_an_attempt_that_may_be_running_retries_the_message_whatever_the_handler_makes_of_the_error(self):
         def test(name):

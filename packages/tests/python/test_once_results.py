@@ -3,12 +3,17 @@
 import json
 import logging
 import re
+from collections import namedtuple
+from contextlib import suppress
 from decimal import Decimal
+from functools import partial
 from uuid import UUID
 
+import urllib3
 from python.calling import BOTH_KINDS, Calling, pay, raising
+from support import record
 
-from lambda_inbox import NotDone  # isort: skip
+from lambda_inbox import JsonPointer, NotDone, create_inbox  # isort: skip
 
 LIMIT = 256 * 1024
 never = raising(AssertionError("the call was repeated"))
@@ -16,6 +21,15 @@ never = raising(AssertionError("the call was repeated"))
 
 def returning(value):
     return lambda: value
+
+
+async def use_result(use, context):
+    use(await context.once(never))
+
+
+def catch_error(result):
+    with suppress(Exception):
+        str(result)
 
 
 class Results(Calling):
@@ -30,22 +44,69 @@ class Results(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
-    def test_long_text_integers_and_uuids_are_returned_to_every_run(self):
-        self.assert_both_runs_get([(value, str(value)) for value in ("x" * 513, "ü" * (LIMIT // 2), 0, 2**64, UUID(int=7))])
+    def test_every_run_gets_the_text_or_json_value_that_the_call_returned(self):
+        values = ["x" * 513, "ü" * (LIMIT // 2), "", "12", "null", "\0\ud800", 0, 2**64, False, None, {"lines": [0.1, None]}]
+        self.assert_both_runs_get([*zip(values, values), (UUID(int=7), str(UUID(int=7))), ((1, "a"), [1, "a"])])
+
+    def test_a_result_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_fails_only_if_it_uses_it(self):
+        def test(name):
+            for id, value in enumerate(["x" * (LIMIT + 1), {1: 2}, [namedtuple("Fee", "cents")(5)], Decimal(1), object()]):
+                first = self.run_call(name, id, returning(value))
+                self.assertIs(first.values[0], value)
+                self.assertEqual(["was not stored" in warning for warning in first.warnings], [True])
+                self.assert_ends(self.run_call(name, id, never), "processed")
+                self.assertEqual(self.run_call(name, id, never, check=returning("found")).values, ["found"])
+            for use in str, bool, list, lambda it: it["id"], lambda it: it.id, lambda it: it == "a":
+                self.assert_ends(self.send(self.function(name, partial(use_result, use)), 0), "poison", "is missing.*inboxctl calls done")
+            self.assert_ends(self.send(self.function(name, partial(use_result, catch_error)), 0), "failed", "continued without.*is missing")
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_a_handler_may_return_a_result_that_is_missing(self):
+        self.run_call("connect", 1, object)
+        inbox = create_inbox("payments", self.client("connect").db)
+        self.assert_ends(self.send(inbox.handler(lambda message, tx: inbox.once("charge", 1, never))), "processed")
+
+    def test_the_option_json_decides_only_how_a_result_without_a_kind_is_read(self):
+        self.sql("SELECT lambda_inbox.end_call('payments', 'charge', 'old', gen_random_uuid(), '12')")
+        self.run_call("connect", "text", returning("12"))
+        self.run_call("connect", "json", returning(12), json=True)
+        for id, expected in ("old", ["12", 12]), ("text", ["12", "12"]), ("json", [12, 12]):
+            self.assertEqual([self.run_call("connect", id, never, json=option).values[0] for option in (False, True)], expected)
+
+    def test_a_record_serves_another_scope_only_if_the_call_is_shared_or_the_scope_is_fixed(self):
+        def send(key, shop, id, **options):
+            async def work(context):
+                await context.write(await context.once(returning(shop), str(key.scope_at), **options) + f" for {shop} {id}")
+
+            return self.send(self.function("connect", work, key=key), record(json.dumps({"shop": shop, "id": id})))
+
+        by_shop = JsonPointer("/id", scope_at="/shop")
+        for id in 1, 2:
+            send(by_shop, "north", id)
+        for id in str(UUID(int=0)), 1:
+            seen = send(by_shop, "south", id)
+            self.assert_ends(seen, "poison", '"north".*"south".*in the call\'s ID.*`shared`')
+        self.assertEqual(json.loads(seen.log.splitlines()[0])["fields"]["scope"], "south")
+        send(by_shop, "south", 1, shared=True)
+        for scope in "old", "new":
+            send(JsonPointer("/id", scope), scope, 1)
+        self.assertEqual(self.effects(), ["north for north 1", "north for north 2", "north for south 1", "old for new 1", "old for old 1"])
+
+    def test_any_clients_response_needs_a_2xx_status(self):
+        for id, (status, outcome) in enumerate([(204, "processed"), (402, "failed")]):
+            self.assert_ends(self.run_call("connect", id, returning(urllib3.HTTPResponse(status=status))), outcome)
 
     def test_with_json_every_run_gets_the_same_decoded_copy(self):
         values = [{"lines": ["secret€" * 9000, None, 0.1]}, "", "12", 2**64, False, None, [], "\0\ud800"]
         self.assert_both_runs_get([*zip(values, values), ({1: (2,)}, {"1": [2]})], json=True)
-
-    def test_the_warning_about_an_object_names_the_option(self):
-        self.assertIn("use the json option", self.run_call("connect", 1, dict).warnings[0])
 
     def test_a_json_result_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_names_the_repair(self):
         def test(name):
             for id, value in enumerate([["secret" * LIMIT], {"secret": Decimal(1)}, [float("nan")], object()]):
                 first = self.run_call(name, id, returning(value), json=True)
                 self.assertIs(first.values[0], value)
-                self.assertEqual(["cannot be stored as JSON" in warning for warning in first.warnings], [True])
+                self.assertEqual(["was not stored" in warning for warning in first.warnings], [True])
                 second = self.run_call(name, id, never, json=True)
                 self.assert_ends(second, "poison")
                 self.assertNotIn("secret", first.log + second.log)
@@ -56,7 +117,7 @@ class Results(Calling):
         self.for_each(BOTH_KINDS, test)
 
     def test_a_check_returns_the_calls_type_and_an_empty_search_does_not_count_as_done(self):
-        for id, is_json, found, expected in (1, True, {"id": 4}, {"id": 4}), (2, False, 4, "4"):
+        for id, is_json, found, expected in (1, True, {"id": 4}, {"id": 4}), (2, False, 4, 4):
             self.run_call("connect", id, raising(TimeoutError()))
             for empty in None, False, [], {}, (), iter([]) if is_json else 0:
                 self.assert_ends(self.run_call("connect", id, never, check=returning(empty), json=is_json), "failed", "raise NotDone")
@@ -67,16 +128,8 @@ class Results(Calling):
         def test(name):
             for error, count in (NotDone(), 0), (TimeoutError(), 1), (TimeoutError(), 0):
                 self.assertEqual(self.run_call(name, 1, raising(error)).log.count("the outcome of a call is unknown"), count)
-
-        self.for_each(BOTH_KINDS, test)
-
-    def test_text_above_the_limit_reaches_the_run_that_has_it(self):
-        def test(name):
-            text = "x" * (LIMIT + 1)
-            self.assertTrue(self.run_call(name, "called", returning(text)).values == [text])
-            self.assertEqual(self.run_call(name, "called", never).values, [""])
-            self.run_call(name, "found", raising(TimeoutError()))
-            self.assertTrue(self.run_call(name, "found", never, check=returning(text)).values == [text])
+            (warning,) = self.run_call(name, 2, raising(TimeoutError()), check=never).warnings
+            self.assertIn("a later delivery runs its check", warning)
 
         self.for_each(BOTH_KINDS, test)
 
@@ -84,7 +137,7 @@ class Results(Calling):
         def test(name):
             label = ("x" * LIMIT,)
             self.run_call(name, 1, returning(label), check=never, json=True)
-            for check, reason in (raising(NotDone()), "as JSON under 128 KiB"), (raising(OSError("503")), "503"), (list, "raise NotDone"):
+            for check, reason in (raising(NotDone()), "with under 128 KiB"), (raising(OSError("503")), "503"), (list, "raise NotDone"):
                 self.assert_ends(self.run_call(name, 1, never, check=check, json=True), "failed", reason)
             self.assertTrue(self.run_call(name, 1, never, check=returning(label), json=True).values == [list(label)])
             self.assertEqual(self.stored(), {"1": ""})

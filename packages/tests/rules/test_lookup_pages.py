@@ -98,7 +98,7 @@ class Options(unittest.TestCase):
     def test_it_lists_exactly_the_call_options(self) -> None:
         self.assert_lists(
             "Call options",
-            typescript_members("TypedOnceOptions"),
+            typescript_members("OnceOptions"),
             python_members("inbox/create.py", "Inbox.once"),
             rust_members("Once"),
         )

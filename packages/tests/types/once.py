@@ -2,11 +2,10 @@
 
 import asyncio
 import uuid
-from collections.abc import Callable
 from typing import Any, Literal, TypeVar
 
 import asyncpg
-from lambda_inbox import Inbox, NotDone, TypedInbox, create_inbox
+from lambda_inbox import Inbox, NotDone, create_inbox
 from lambda_inbox.connect import connect, connect_async
 from typing_extensions import assert_type
 
@@ -29,55 +28,30 @@ async def scores() -> list[int]:
     return [1]
 
 
-class FakeInbox(Inbox[Any, Any, Literal[False]]):
-    """A subclass need not support `json`, or other results than strings."""
-
-    def once(
-        self,
-        name: str,
-        id: "str | int | uuid.UUID",
-        call: "Callable[[], str | None]",
-        *,
-        check: "Callable[[], str] | None" = None,
-        check_after_seconds: float = 120,
-    ) -> str:
-        return call() or ""
-
-
 IsAsync = TypeVar("IsAsync", Literal[True], Literal[False], None)
 
 
 class FakeForAnyClient(Inbox[Any, Any, IsAsync]):
-    def once(self, name: str, id: object, call: Any, *, check: Any = None, check_after_seconds: float = 120) -> Any:
+    def once(self, name: str, id: object, call: Any, **options: Any) -> Any:
         return call()
 
 
 plain: Inbox[Any, Any, Literal[False]] = inbox
-typed: TypedInbox[Any, Any, Literal[False]] = inbox
-
-
-def use_fake(fake: FakeInbox) -> None:
-    """This variable's type is inferred from create_inbox."""
-    global inbox
-    inbox = fake
-    inbox = plain
 
 
 async def calls() -> None:
-    assert_type(inbox.once("mail", 7, send), str)
+    assert_type(inbox.once("mail", 7, send), None)
     assert_type(inbox.once("charge", uuid.uuid4(), find, check=find, check_after_seconds=0.5), str)
-    assert_type(await async_inbox.once("mail", "7", send_async, check=find_async), str)
-    assert_type(await async_inbox.once("mail", "7", lambda: asyncio.to_thread(send), check=lambda: ""), str)
-    assert_type(inbox.once("invoice", 7, uuid.uuid4, check=lambda: 4), str)
-    assert_type(inbox.once("scores", 7, lambda: [1], check=lambda: [2], json=True), list[int])
+    assert_type(await async_inbox.once("mail", "7", send_async, check=find_async), None)
+    assert_type(await async_inbox.once("mail", "7", lambda: asyncio.to_thread(send), check=lambda: ""), None)
+    assert_type(inbox.once("invoice", 7, uuid.uuid4, shared=True), str)
+    assert_type(plain.once("scores", 7, lambda: [1], check=lambda: [2]), list[int])
     assert_type(await async_inbox.once("scores", 7, scores, check=scores, json=True), list[int])
-    assert_type(await async_inbox.once("scores", 7, lambda: scores(), json=True), list[int])
+    assert_type(await async_inbox.once("scores", 7, lambda: scores()), list[int])
     await untyped.once("mail", 7, send_async)
 
     inbox.once("mail", None, send)  # type: ignore[call-overload]
     inbox.once("mail", 7, find())  # type: ignore[call-overload]
-    inbox.once("mail", 7, send_async)  # type: ignore[arg-type]
-    inbox.once("mail", 7, send, check=send)  # type: ignore[arg-type]
+    inbox.once("mail", 7, send_async)  # type: ignore[unused-coroutine]
     await inbox.once("mail", 7, send)  # type: ignore[misc]
     async_inbox.once("mail", 7, send_async)  # type: ignore[unused-coroutine]
-    await async_inbox.once("mail", 7, send_async, check=send_async)  # type: ignore[arg-type]

@@ -95,9 +95,16 @@ async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
     for (arguments, decision) in [
         (
             &["done", ENDED, "--result", "ch_'ü"][..],
-            json!({"state": "done", "result": "ch_'ü"}),
+            json!({"state": "done", "result": "ch_'ü", "kind": "text"}),
         ),
-        (&["done", ENDED], json!({"state": "done", "result": ""})),
+        (
+            &["done", ENDED, "--result-json", "-7"],
+            json!({"state": "done", "result": "-7", "kind": "json"}),
+        ),
+        (
+            &["done", ENDED],
+            json!({"state": "done", "result": "", "kind": "missing"}),
+        ),
         (&["not-done", ENDED], json!({"state": "call"})),
     ] {
         let mut world = world().await;
@@ -281,7 +288,7 @@ async fn the_runbook_accepts_lists_with_crlf_a_byte_order_mark_and_blank_lines()
                 3,
                 "results.txt",
                 " ch 1",
-                json!({"state": "done", "result": "ch 1"}),
+                json!({"state": "done", "result": "ch 1", "kind": "text"}),
             ),
         ] {
             let world = World::migrated().await;
@@ -323,6 +330,9 @@ async fn a_missing_result_is_supplied_and_only_replace_overwrites_one() {
     let long = "ch_".repeat(20_000);
     for (arguments, code, text, stored) in [
         ("", 0, "was resolved", ""),
+        ("--result=", 0, "was replaced", ""),
+        (r#"--result {"id":"ch_1"}"#, 3, "use --result-json", ""),
+        ("--result-json ch_1", 3, "not valid JSON", ""),
         ("--result ch_1 --dry-run", 0, "would be", ""),
         ("--result ch_1 --consumer billing", 3, "no selected", ""),
         ("--result ch_1", 0, "was replaced", "ch_1"),
@@ -409,7 +419,7 @@ async fn the_runbook_resolves_the_200_calls_of_an_outage_and_no_others() {
     let left = world.line("calls --json").json();
     assert_eq!(left["calls"].as_array().unwrap().len(), 2);
 
-    let result = r#"{"text": "a\nb"}"#;
+    let result = r#"label "a\nb""#;
     std::fs::write(
         folder.path().join("results.txt"),
         format!("{ENDED} {result}"),

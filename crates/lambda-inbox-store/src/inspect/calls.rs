@@ -3,6 +3,7 @@
 
 use super::status::COUNT_MAX;
 use super::{format_utc_sql, query_rows};
+use crate::calls::CallResult;
 use crate::schema::Schema;
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
@@ -62,7 +63,7 @@ pub async fn resolve_call(
     connection: &mut PgConnection,
     schema: &Schema,
     attempt: &str,
-    result: Option<&str>,
+    result: Option<&CallResult>,
     is_dry_run: bool,
     timeout: Duration,
 ) -> sqlx::Result<()> {
@@ -72,12 +73,16 @@ pub async fn resolve_call(
     };
     begin(connection, timeouts).await?;
     // The result is a parameter, because the server logs the text of a statement that fails.
-    let sql = format!("SELECT {}.resolve_call($1::uuid, $2, $3)", schema.quoted());
+    let sql = format!(
+        "SELECT {}.resolve_call($1::uuid, $2, $3, $4)",
+        schema.quoted()
+    );
     let resolved = sqlx::query(AssertSqlSafe(sql))
         .persistent(false)
         .bind(attempt)
         .bind(result.is_some())
-        .bind(result.unwrap_or_default())
+        .bind(result.map_or("", |result| &result.text))
+        .bind(result.and_then(CallResult::kind_name))
         .execute(&mut *connection)
         .await;
     if is_dry_run && resolved.is_ok() {
@@ -93,8 +98,8 @@ pub struct NewResult<'a> {
     pub attempt: &'a str,
     /// If set, only this consumer's call is changed.
     pub consumer: Option<&'a str>,
-    /// The result, which must not be empty.
-    pub result: &'a str,
+    /// The result, which must not be missing.
+    pub result: &'a CallResult,
     /// Whether to also replace a stored result that is not empty.
     pub may_overwrite: bool,
 }
@@ -114,16 +119,17 @@ pub async fn replace_result(
     };
     begin(connection, timeouts).await?;
     let sql = format!(
-        "SELECT attempt::text, consumer, name, id, {} FROM {}.replace_result($1::uuid, $2, $3, $4)",
+        "SELECT attempt::text, consumer, name, id, {} FROM {}.replace_result($1::uuid, $2, $3, $4, $5)",
         format_utc_sql("started_at"),
         schema.quoted()
     );
     let rows = sqlx::query_as(AssertSqlSafe(sql))
         .persistent(false)
         .bind(new.attempt)
-        .bind(new.result)
+        .bind(&new.result.text)
         .bind(new.may_overwrite)
         .bind(new.consumer)
+        .bind(new.result.kind_name())
         .fetch_all(&mut *connection)
         .await;
     let to_call = |(attempt, consumer, name, id, started_at)| UnknownCall {

@@ -1,7 +1,7 @@
 //! Inserts outgoing messages into the outbox, in the same transaction as the handler's other
 //! changes.
 
-use super::{OutboxRow, RESET_TO_WAITING};
+use super::OutboxRow;
 use crate::key::Entry;
 use crate::schema::Schema;
 use sqlx::postgres::PgArguments;
@@ -119,16 +119,8 @@ pub async fn publish_again(
     schema: &Schema,
     row: &OutboxRow,
 ) -> sqlx::Result<bool> {
-    // Avoid locking a waiting row, because that would block if a sender holds its lock.
-    let sql = format!(
-        "WITH same AS (\
-           SELECT id, status FROM {outbox} WHERE id = $1::text::uuid \
-           AND (group_id, body, attributes - 'traceparent') \
-             IS NOT DISTINCT FROM ($2::text, $3::text, $4::text::jsonb - 'traceparent')), \
-         again AS (UPDATE {outbox} SET {RESET_TO_WAITING} WHERE id = (SELECT id FROM same WHERE status = 'sent')) \
-         SELECT EXISTS (SELECT FROM same)",
-        outbox = format_args!("{}.outbox", schema.quoted())
-    );
+    let schema = schema.quoted();
+    let sql = format!("SELECT {schema}.publish_again($1::text::uuid, $2, $3, $4::text::jsonb)");
     sqlx::query_scalar(AssertSqlSafe(sql))
         .persistent(false)
         .bind(&row.id)

@@ -131,6 +131,19 @@ async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
 }
 
 #[tokio::test]
+async fn a_late_result_does_not_complete_the_call_of_another_scope() {
+    let mut world = World::new().await;
+    let begin = format!("begin_call('shop', 'charge', 'a', '{SECOND}', 0, NULL, 'south')");
+    call(&mut world.connection, &begin).await;
+    for (attempt, scope, stored) in [(FIRST, "north", "?"), (SECOND, "south", "south")] {
+        let end = end("a", attempt, &format!("'{scope}', 'text', '{scope}'"));
+        assert!(call(&mut world.connection, &end).await.contains(scope));
+        let results = world.texts("SELECT coalesce(result, '?') FROM lambda_inbox.inbox_call");
+        assert_eq!(results.await, [stored]);
+    }
+}
+
+#[tokio::test]
 async fn an_operators_result_can_have_256_kib() {
     let mut world = World::new().await;
     call(&mut world.connection, &begin("a", FIRST, 0)).await;

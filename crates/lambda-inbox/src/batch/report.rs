@@ -42,6 +42,7 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     let outcome = verdict.outcome.as_str();
     let message_id = record.id().unwrap_or("(none)");
     let key = record.entry.as_ref().map(|entry| entry.key.id());
+    let scope = record.entry.as_ref().map(|entry| entry.key.source());
     let reason = verdict.reason.as_deref().unwrap_or_default();
     let is_sqs = record.raw.is_from_sqs();
     let has_lasting_id = || {
@@ -50,7 +51,7 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     };
     macro_rules! line {
         ($level:ident, $text:literal) => {
-            tracing::$level!(consumer, message_id, key, outcome, reason, $text)
+            tracing::$level!(consumer, message_id, key, scope, outcome, reason, $text)
         };
     }
     match (verdict.outcome, verdict.detail) {

@@ -52,6 +52,7 @@ fn message_span(consumer: &Consumer, key: &Key, record: &Record) -> Span {
         record.raw.message_id.as_deref().unwrap_or_default(),
     );
     span.record("lambda_inbox.key", key.id());
+    span.record("lambda_inbox.scope", key.source());
     let x_ray_header = record.raw.trace_header.as_deref();
     if let Some(producer) = TraceHeader::parse(traceparent(record), x_ray_header) {
         span.record("link.trace_id", &producer.root);
@@ -94,6 +95,7 @@ fn process_span(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
         messaging.batch.message_count = Empty,
         messaging.message.id = Empty,
         lambda_inbox.key = Empty,
+        lambda_inbox.scope = Empty,
         link.trace_id = Empty,
         lambda_inbox.outcome = Empty,
         error.type = Empty,

@@ -62,6 +62,7 @@ impl Custom {
         let (source, id) =
             result.map_err(|error| KeyProblem::Body(lambda_inbox_connect::chain(&*error)))?;
         FoundKey::new(source, &id, || "the key function's result".to_owned())
+            .map(FoundKey::with_scope_from_message)
     }
 }
 

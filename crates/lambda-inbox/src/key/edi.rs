@@ -104,6 +104,7 @@ impl Edi {
         let source = header.source(&self.options);
         let id = header.message_id(&self.options);
         FoundKey::new(source, &id, || "the interchange".to_owned())
+            .map(FoundKey::with_scope_from_message)
     }
 
     /// Returns the key as an earlier release computed it, without removing the padding from the

@@ -80,6 +80,15 @@ pub enum StrategyError {
         /// Why the scope is invalid.
         error: KeyError,
     },
+    /// A scope was set after `scope_at`.
+    #[error(
+        "a key has only one scope, so scope_at({pointer:?}) would be ignored: remove it, or \
+         combine the fields in a key::Custom function"
+    )]
+    SecondScope {
+        /// The pointer that would be ignored.
+        pointer: String,
+    },
     /// The attribute name is empty.
     #[error("the attribute strategy needs the name of a message attribute")]
     NoAttributeName,

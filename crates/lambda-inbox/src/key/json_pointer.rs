@@ -16,6 +16,8 @@ use serde_json::value::RawValue;
 pub struct JsonPointer {
     value: BodyLocation,
     scope: Scope,
+    /// The pointer of a `scope_at` that a later call has replaced, which is a mistake.
+    replaced_scope: Option<String>,
 }
 
 /// A location in a JSON body, given as a JSON pointer.
@@ -44,22 +46,31 @@ impl JsonPointer {
         Self {
             scope: Scope::Named(pointer.clone()),
             value: BodyLocation::new(pointer),
+            replaced_scope: None,
         }
     }
 
     /// Sets the scope, which is the namespace in which the values are unique, such as `orders`.
     #[must_use]
-    pub fn scope(mut self, scope: impl Into<String>) -> Self {
-        self.scope = Scope::Named(scope.into());
-        self
+    pub fn scope(self, scope: impl Into<String>) -> Self {
+        self.with_scope(Scope::Named(scope.into()))
     }
 
     /// Reads the scope from the body as well. For example, if a queue carries several message types
     /// for the same order, `JsonPointer::new("/order/id").scope_at("/type")` gives each type its
     /// own scope.
+    ///
+    /// A key has one scope, so building the inbox fails if you set another one afterwards. To
+    /// combine several fields, such as a tenant and a type, use [`Custom`](super::Custom).
     #[must_use]
-    pub fn scope_at(mut self, pointer: impl Into<String>) -> Self {
-        self.scope = Scope::FromBody(BodyLocation::new(pointer.into()));
+    pub fn scope_at(self, pointer: impl Into<String>) -> Self {
+        self.with_scope(Scope::FromBody(BodyLocation::new(pointer.into())))
+    }
+
+    fn with_scope(mut self, scope: Scope) -> Self {
+        if let Scope::FromBody(location) = std::mem::replace(&mut self.scope, scope) {
+            self.replaced_scope = Some(location.pointer);
+        }
         self
     }
 
@@ -69,6 +80,9 @@ impl JsonPointer {
 
     pub(super) fn check(&self) -> Result<(), StrategyError> {
         self.value.check()?;
+        if let Some(pointer) = self.replaced_scope.clone() {
+            return Err(StrategyError::SecondScope { pointer });
+        }
         match &self.scope {
             Scope::Named(scope) => check_scope(scope, self.name()),
             Scope::FromBody(location) => location.check(),
@@ -81,7 +95,11 @@ impl JsonPointer {
             Scope::Named(scope) => scope.clone(),
             Scope::FromBody(location) => location.scope(body)?,
         };
-        FoundKey::new(scope, &self.value.find(body)?, || self.value.field())
+        let found_key = FoundKey::new(scope, &self.value.find(body)?, || self.value.field())?;
+        Ok(match self.scope {
+            Scope::Named(_) => found_key,
+            Scope::FromBody(_) => found_key.with_scope_from_message(),
+        })
     }
 }
 

@@ -297,6 +297,9 @@ pub(crate) struct FoundKey {
     pub(crate) legacy: Option<Box<LegacyKey>>,
     /// Set if the strategy found an id that different messages can share, such as an all-zero UUID.
     pub(crate) weak: Option<WeakId>,
+    /// The scope, if the user's strategy has read it from the message, so that it may be a tenant.
+    /// It stays if a weak key is replaced.
+    pub(crate) scope_from_message: Option<String>,
 }
 
 impl FoundKey {
@@ -325,7 +328,13 @@ impl FoundKey {
             sent_at: None,
             fingerprint: None,
             weak: is_nil(value).then_some(WeakId::Nil),
+            scope_from_message: None,
         })
+    }
+
+    fn with_scope_from_message(mut self) -> Self {
+        self.scope_from_message = Some(self.key.source().to_owned());
+        self
     }
 }
 

@@ -1,14 +1,14 @@
 //! The protocol of [`once`](super::once): record an attempt, make the call, and record its outcome.
 
-use super::Once;
 use super::error::{OnceError, label};
-use super::request::{Request, send};
+use super::request::{DROPPED, Prepared};
+use super::result::Format;
 use crate::batch::Batch;
 use crate::batch::timekeeper::{Timekeeper, Turn};
 use crate::handler::{BulkError, RetryAdvice};
 use crate::settings::Settings;
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{CallAttempt, CallRecordError, CallState, Store};
+use lambda_inbox_store::{CallAttempt, CallRecordError, CallResult, CallState, Store};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,15 +21,17 @@ tokio::task_local! {
 
 const REPEATED: &str = "a call is made again, because its check found nothing";
 
-/// An attempt with its result, or with `None` if the service has not acted on it.
-type KnownOutcome = (CallAttempt, Option<String>);
+const NOT_STORED: &str = "a call's result cannot be stored as text or JSON of at most 256 KiB, so a \
+    retry fails unless a check returns it: return only the fields that you need";
 
-/// The result of a call that is done.
-pub(super) struct Stored {
-    pub(super) text: String,
-    /// Whether this run's result could not be stored, so that later runs get an empty one.
-    pub(super) is_discarded: bool,
-}
+const OTHER_RESULT: &str = "a call already has a different result, so the service may have acted \
+    twice: check the delay before a check, and any resolution by an operator";
+
+const IGNORED_ERROR: &str = "the handler continued without a call's result, so nothing was stored: \
+    return the error of once, or if the call is optional, handle its errors inside the call";
+
+/// An attempt with its result, or with `None` if the service has not acted on it.
+type KnownOutcome = (CallAttempt, Option<CallResult>);
 
 /// The calls that a handler makes during one run.
 pub(crate) struct Calls {
@@ -40,26 +42,39 @@ pub(crate) struct Calls {
     /// The time at which to stop waiting for the database.
     until: Instant,
     is_bulk: bool,
+    /// The scope that owns the calls, unless they are shared.
+    scope: Option<String>,
     running_count: AtomicUsize,
     /// The outcomes that this process knows, but the table may not. A handler's future can be
     /// dropped at any await, so [`Calls::finish`] records them afterwards.
     unrecorded: Mutex<Vec<KnownOutcome>>,
     /// The reason for each call that was left for a later delivery, by name and ID.
     postponed: Mutex<BTreeMap<(String, String), String>>,
+    /// The same for each call on which the service may have acted, but whose result the handler
+    /// has not received.
+    unresolved: Mutex<BTreeMap<(String, String), String>>,
 }
 
 impl Calls {
-    pub(crate) fn new(store: Store, batch: &Batch, turn: Turn, is_bulk: bool) -> Arc<Self> {
+    /// `position` is that of the handler's record in the batch, or `None` for a bulk handler.
+    pub(crate) fn new(
+        store: Store,
+        batch: &Batch,
+        turn: Turn,
+        position: Option<usize>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             store,
             settings: Arc::clone(&batch.settings),
             timekeeper: Arc::clone(&batch.timekeeper),
             turn,
             until: batch.deadline.settle_until(),
-            is_bulk,
+            is_bulk: position.is_none(),
+            scope: position.and_then(|position| batch.records[position].call_scope.clone()),
             running_count: AtomicUsize::new(0),
             unrecorded: Mutex::default(),
             postponed: Mutex::default(),
+            unresolved: Mutex::default(),
         })
     }
 
@@ -68,16 +83,22 @@ impl Calls {
         CALLS.scope(self, handler)
     }
 
-    /// Returns the handler's result, unless a call was postponed and that result would not lead to
-    /// a retry. A handler that catches each call's error would otherwise lose the call.
-    pub(crate) fn retry_if_postponed(
+    /// Returns the handler's result, unless it would lose a postponed call, or commit without the
+    /// result of a call on which the service may have acted.
+    pub(crate) fn retry_if_unfinished(
         &self,
         result: Result<(), BulkError>,
     ) -> Result<(), BulkError> {
         let is_retried = matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent());
-        match lock(&self.postponed).pop_first() {
-            Some((_, reason)) if !is_retried => Err(BulkError::Whole(reason.into())),
-            _ => result,
+        if !is_retried && let Some((_, reason)) = lock(&self.postponed).pop_first() {
+            return Err(BulkError::Whole(reason.into()));
+        }
+        result?;
+        match lock(&self.unresolved).pop_first() {
+            Some((_, reason)) => Err(BulkError::Whole(
+                format!("{IGNORED_ERROR}; {reason}").into(),
+            )),
+            None => Ok(()),
         }
     }
 
@@ -95,7 +116,7 @@ impl Calls {
             let until = batch.deadline.post_commit_until();
             let ended = loop {
                 // The future is boxed because it is large, and most handlers never need it.
-                match Box::pin(self.store.end_call(&call, result.as_deref(), until)).await {
+                match Box::pin(self.store.end_call(&call, result.as_ref(), until)).await {
                     // No message can commit while the standby is stalled, so waiting costs nothing.
                     Err(error) if error.is_lock_timeout() => {}
                     ended => break ended,
@@ -130,11 +151,24 @@ impl Calls {
         }
     }
 
-    /// Returns the call's stored result, or makes the call if that is safe. The check stays in
-    /// `once` unless it was used.
-    pub(super) async fn run(&self, once: &mut Once<'_>) -> Result<Stored, OnceError> {
+    /// Returns the call's stored result, or makes the call if that is safe.
+    pub(super) async fn run<T>(&self, mut once: Prepared<'_, T>) -> Result<T, OnceError> {
+        let key = (once.name.clone(), once.id.clone());
+        // This reason stays if the handler drops the future.
+        let dropped = format!("{}: {DROPPED}", label(&once.name, &once.id));
+        lock(&self.unresolved).insert(key.clone(), dropped);
+        let result = self.resolve(&mut once).await;
+        match &result {
+            Err(error) if !error.can_be_caught => lock(&self.unresolved).insert(key, chain(error)),
+            _ => lock(&self.unresolved).remove(&key),
+        };
+        result
+    }
+
+    async fn resolve<T>(&self, once: &mut Prepared<'_, T>) -> Result<T, OnceError> {
         let consumer = self.settings.consumer.clone();
-        let call = CallAttempt::new(consumer, once.name.clone(), once.id.clone());
+        let scope = self.scope.clone().filter(|_| !once.is_shared);
+        let call = CallAttempt::new(consumer, once.name.clone(), once.id.clone(), scope);
         // The handler may retry a postponed call itself.
         lock(&self.postponed).remove(&(call.name.clone(), call.id.clone()));
         // The message will be retried, so if this call is a fallback for a postponed one, both
@@ -152,7 +186,7 @@ impl Calls {
                 let error = OnceError::new(format!("{} was not made", label(&call.name, &call.id)))
                     .caused_by(error);
                 if is_invalid {
-                    error
+                    error.catchable()
                 } else {
                     self.postpone(&call, error)
                 }
@@ -163,7 +197,7 @@ impl Calls {
                     if checked_attempt.is_some() {
                         tracing::warn!(name = call.name, id = call.id, "{REPEATED}");
                     }
-                    return self.make_call(&call, &mut once.call).await;
+                    return self.make_call(&call, once).await;
                 }
                 CallState::Call => {
                     self.end(&call, None).await;
@@ -173,16 +207,12 @@ impl Calls {
                     );
                     return Err(self.postpone(&call, OnceError::new(reason)));
                 }
-                CallState::Done { result } => {
-                    tracing::info!(
-                        name = call.name,
-                        id = call.id,
-                        "a call was skipped, and its stored result was used"
-                    );
-                    return Ok(Stored {
-                        text: result,
-                        is_discarded: false,
-                    });
+                CallState::Done(result) => {
+                    drop(running);
+                    return self.replay(&call, once, result).await;
+                }
+                CallState::OtherScope { reason } => {
+                    return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
                 }
                 CallState::Retry { reason } => {
                     return Err(self.postpone(&call, OnceError::new(reason)));
@@ -198,21 +228,55 @@ impl Calls {
                 );
                 return Err(self.postpone(&call, OnceError::new(reason)));
             }
-            let Some(check) = once.check.take() else {
+            let Some(check) = &mut once.check else {
                 return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
             };
             match check.await {
-                Ok(result) => return Ok(self.store_result(&call, result).await),
+                Ok(value) => return Ok(self.store_result(&call, &once.format, value).await),
                 Err(error) if error.is_not_done => checked_attempt = Some(attempt),
                 Err(error) => return Err(error.into_check_error(&call.name, &call.id)),
             }
         }
     }
 
-    /// Returns the attempt that an operator needs in order to replace the call's result.
-    pub(super) async fn find_attempt(&self, name: &str, id: &str) -> Option<String> {
-        let call = CallAttempt::new(self.settings.consumer.clone(), name.into(), id.into());
-        self.store.find_attempt(&call, self.until).await
+    /// Returns the result that an earlier run has stored, or asks the check if it is unusable.
+    async fn replay<T>(
+        &self,
+        call: &CallAttempt,
+        once: &mut Prepared<'_, T>,
+        result: CallResult,
+    ) -> Result<T, OnceError> {
+        tracing::info!(
+            name = call.name,
+            id = call.id,
+            "a call was skipped, and its stored result was used"
+        );
+        if let Some(value) = (once.format.decode)(result) {
+            return Ok(value);
+        }
+        if let Some(check) = &mut once.check {
+            match check.await {
+                Ok(found) => {
+                    let copy = (once.format.decode)((once.format.encode)(&found));
+                    return Ok(copy.unwrap_or(found));
+                }
+                Err(error) if error.is_not_done => {}
+                Err(error) => return Err(error.into_check_error(&call.name, &call.id)),
+            }
+        }
+        let attempt = self.store.find_attempt(call, self.until).await;
+        let error = OnceError::new(format!(
+            "the result of {} is missing or cannot be decoded: let a check return it, or run \
+             `inboxctl calls done {} --replace --result VALUE` (--result-json if the result is not \
+             a string) with under 128 KiB, and redrive the message",
+            label(&call.name, &call.id),
+            attempt.as_deref().unwrap_or("ATTEMPT")
+        ));
+        // The check's search may not show the result yet, so such a message is retried.
+        Err(match once.check {
+            Some(_) => error,
+            None => error.caused_by(RetryAdvice::Never),
+        })
     }
 
     /// Makes the message fail with `error`, even if the handler catches it.
@@ -242,62 +306,53 @@ impl Calls {
     }
 
     /// Makes a call whose attempt is recorded, and records its outcome.
-    async fn make_call(
+    async fn make_call<T>(
         &self,
         call: &CallAttempt,
-        request: &mut Request<'_>,
-    ) -> Result<Stored, OnceError> {
+        once: &mut Prepared<'_, T>,
+    ) -> Result<T, OnceError> {
         self.timekeeper.record_call_start();
-        let error = match send(call, request).await {
-            Ok(result) => return Ok(self.store_result(call, result).await),
+        let error = match once.send().await {
+            Ok(value) => return Ok(self.store_result(call, &once.format, value).await),
             Err(error) => error,
         };
-        let reason = if error.is_not_done {
+        let label = label(&call.name, &call.id);
+        let failure = if error.is_not_done {
             self.end(call, None).await;
-            format!("the service did not act on {}", label(&call.name, &call.id))
+            OnceError::new(format!("the service did not act on {label}")).catchable()
         } else {
-            format!(
-                "{} failed, and its outcome is unknown",
-                label(&call.name, &call.id)
-            )
+            OnceError::new(format!("{label} failed, and its outcome is unknown"))
         };
-        Err(OnceError::new(reason).caused_by(error.source))
+        Err(failure.caused_by(error.source))
     }
 
-    /// Stores a result, and returns the one that later runs will get, or the original if it is too
-    /// long. If the database is unavailable, the handler still continues, because its message may
-    /// be able to commit.
-    async fn store_result(&self, call: &CallAttempt, result: String) -> Stored {
+    /// Stores a value, and returns the copy that later runs will get, or the original if they will
+    /// get none. If the database is unavailable, the handler still continues, because its message
+    /// may be able to commit.
+    async fn store_result<T>(&self, call: &CallAttempt, format: &Format<T>, value: T) -> T {
+        let result = (format.encode)(&value);
         let stored = self.end(call, Some(&result)).await;
-        let different = stored.filter(|stored| *stored != result);
-        let is_discarded = different.as_deref() == Some("");
-        if different.is_some() && !is_discarded {
-            tracing::warn!(
-                name = call.name,
-                id = call.id,
-                "a call already has a different result, so the service may have acted twice: check \
-                 the delay before a check, and any resolution by an operator"
-            );
+        let stored = stored.unwrap_or_else(|| result.clone());
+        if stored.text != result.text && stored != CallResult::MISSING {
+            tracing::warn!(name = call.name, id = call.id, "{OTHER_RESULT}");
         }
-        let is_too_long = is_discarded && !result.contains('\0');
-        Stored {
-            text: different.filter(|_| !is_too_long).unwrap_or(result),
-            is_discarded,
-        }
+        (format.decode)(stored).unwrap_or_else(|| {
+            tracing::warn!(name = call.name, id = call.id, "{NOT_STORED}");
+            value
+        })
     }
 
     /// Records an outcome, and returns the stored result. After a failure, [`Calls::finish`] tries
     /// again and logs the error.
-    async fn end(&self, call: &CallAttempt, result: Option<&str>) -> Option<String> {
+    async fn end(&self, call: &CallAttempt, result: Option<&CallResult>) -> Option<CallResult> {
         self.remember(call, result);
         let stored = self.store.end_call(call, result, self.until).await.ok()?;
         self.forget(call);
         stored
     }
 
-    fn remember(&self, call: &CallAttempt, result: Option<&str>) {
-        let outcome = (call.clone(), result.map(str::to_owned));
-        lock(&self.unrecorded).push(outcome);
+    fn remember(&self, call: &CallAttempt, result: Option<&CallResult>) {
+        lock(&self.unrecorded).push((call.clone(), result.cloned()));
     }
 
     fn forget(&self, call: &CallAttempt) {

@@ -6,21 +6,18 @@ mod calls;
 mod error;
 mod json;
 mod request;
+mod result;
 
 pub use self::error::{CallError, OnceError};
 pub use self::json::{OnceJson, once_json};
 
 pub(crate) use self::calls::Calls;
 
-use self::request::Request;
+use self::request::Prepared;
+use self::result::Format;
 use futures_util::future::BoxFuture;
 use std::fmt;
 use std::time::Duration;
-
-const CHECK_AFTER_DEFAULT: Duration = Duration::from_secs(120);
-
-const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB, so an empty result was \
-                            stored for later runs";
 
 /// Calls a service that has no idempotency keys, such as a payment or email API, and returns the
 /// call's result. If the consumer has already made the call with this `name` and `id`, this returns
@@ -55,7 +52,7 @@ const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB, so a
 ///
 /// | `call` returns | Meaning | `once` then |
 /// |---|---|---|
-/// | `Ok` | The service has acted. | Stores and returns the result. If it is longer than 256 KiB, later runs get an empty string. |
+/// | `Ok` | The service has acted. | Stores and returns the result. If it is longer than 256 KiB, later runs ask the check, or fail. |
 /// | [`CallError::not_done`] | The service has certainly not acted. | Fails, and the next delivery calls again. |
 /// | Any other error, as from `?` | The outcome is unknown. | Fails, and later deliveries use [`check`](Once::check) or wait for an operator. |
 ///
@@ -66,6 +63,10 @@ const EMPTY_RESULT: &str = "a call's result is not text of at most 256 KiB, so a
 /// Give each intended effect its own `id`, such as a payment attempt or a recipient. Do not use the
 /// message's ID, which changes in a redrive, and never change a call's name or the form of its ID.
 /// Write and publish after `once`, using only its result, because a retry skips `call`.
+///
+/// Return a final answer, such as a declined card, as the result. If the outcome is unknown, or you
+/// drop the call before it has ended, the message fails even if the handler returns `Ok`. So if the
+/// call is optional, handle its errors inside `call`.
 ///
 /// # Concurrent calls
 /// Use `join_all`, and look at the errors only after all calls have ended:
@@ -93,24 +94,13 @@ pub fn once<'a>(
     id: impl fmt::Display,
     call: impl Future<Output = Result<String, CallError>> + Send + 'a,
 ) -> Once<'a> {
-    Once {
-        name: name.to_owned(),
-        id: id.to_string(),
-        call: Box::pin(call),
-        check: None,
-        check_after: CHECK_AFTER_DEFAULT,
-    }
+    Once(Prepared::new(name, id, Box::pin(call), Format::TEXT))
 }
 
 /// A call that [`once`] has prepared. Set its options, and then await it.
+#[derive(Debug)]
 #[must_use = "the call is not made unless you await it"]
-pub struct Once<'a> {
-    name: String,
-    id: String,
-    call: Request<'a>,
-    check: Option<Request<'a>>,
-    check_after: Duration,
-}
+pub struct Once<'a>(Prepared<'a, String>);
 
 impl<'a> Once<'a> {
     /// Sets how to ask the service about an earlier attempt whose outcome is unknown. Return the
@@ -123,7 +113,7 @@ impl<'a> Once<'a> {
         mut self,
         check: impl Future<Output = Result<String, CallError>> + Send + 'a,
     ) -> Self {
-        self.check = Some(Box::pin(check));
+        self.0.check = Some(Box::pin(check));
         self
     }
 
@@ -133,7 +123,18 @@ impl<'a> Once<'a> {
     /// The delay must exceed the client's timeout plus the time until the check can see a new
     /// result. Otherwise the check can miss a call, which is then repeated.
     pub fn check_after(mut self, delay: Duration) -> Self {
-        self.check_after = delay;
+        self.0.check_after = delay;
+        self
+    }
+
+    /// Lets messages with different scopes share this call and its result, as when several event
+    /// types concern the same order.
+    ///
+    /// If the key strategy reads its scope from the message, as `scope_at`, `Custom` and `Edi` do,
+    /// a message otherwise fails if another scope has recorded the call. Do not use this option if
+    /// the scopes are tenants. Put the tenant in the call's ID instead.
+    pub fn shared(mut self) -> Self {
+        self.0.is_shared = true;
         self
     }
 }
@@ -142,22 +143,7 @@ impl<'a> IntoFuture for Once<'a> {
     type Output = Result<String, OnceError>;
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
-    fn into_future(mut self) -> Self::IntoFuture {
-        Box::pin(async move {
-            let stored = Calls::current()?.run(&mut self).await?;
-            if stored.is_discarded {
-                tracing::warn!(name = self.name, id = self.id, "{EMPTY_RESULT}");
-            }
-            Ok(stored.text)
-        })
-    }
-}
-
-impl fmt::Debug for Once<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Once")
-            .field("name", &self.name)
-            .field("id", &self.id)
-            .finish_non_exhaustive()
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { Calls::current()?.run(self.0).await })
     }
 }

@@ -1,43 +1,91 @@
-//! Awaits a call's request, and logs a warning if its outcome becomes unknown.
+//! A call with its options. Sending it logs a warning if its outcome becomes unknown.
 
-use super::CallError;
+use super::{CallError, Format};
 use futures_util::future::BoxFuture;
-use lambda_inbox_store::CallAttempt;
+use std::fmt;
+use std::time::Duration;
+
+const CHECK_AFTER_DEFAULT: Duration = Duration::from_secs(120);
+
+pub(super) const DROPPED: &str = "the call was dropped before it had ended, as by try_join, \
+    select!, a timeout or a panic: await concurrent calls with join_all, and put a timeout inside \
+    the call";
 
 /// A call, or a check of whether it was made.
-pub(super) type Request<'a> = BoxFuture<'a, Result<String, CallError>>;
+type Request<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
-const DROPPED: &str = "the call was dropped while it was running, as by try_join, select!, a \
-                       timeout or a panic: await concurrent calls with join_all";
+/// A call that has not been made yet.
+pub(super) struct Prepared<'a, T> {
+    pub(super) name: String,
+    pub(super) id: String,
+    call: Request<'a, T>,
+    pub(super) format: Format<T>,
+    pub(super) check: Option<Request<'a, T>>,
+    pub(super) check_after: Duration,
+    pub(super) is_shared: bool,
+}
 
-pub(super) async fn send(
-    call: &CallAttempt,
-    request: &mut Request<'_>,
-) -> Result<String, CallError> {
-    let mut warning = WarnOnDrop {
-        call,
-        reason: Some(DROPPED),
-    };
-    let result = request.await;
-    let is_unknown = result.as_ref().is_err_and(|error| !error.is_not_done());
-    warning.reason = is_unknown.then_some("the call failed");
-    result
+impl<'a, T> Prepared<'a, T> {
+    pub(super) fn new(
+        name: &str,
+        id: impl fmt::Display,
+        call: Request<'a, T>,
+        format: Format<T>,
+    ) -> Self {
+        Self {
+            name: name.to_owned(),
+            id: id.to_string(),
+            call,
+            format,
+            check: None,
+            check_after: CHECK_AFTER_DEFAULT,
+            is_shared: false,
+        }
+    }
+
+    pub(super) async fn send(&mut self) -> Result<T, CallError> {
+        let mut warning = WarnOnDrop {
+            name: &self.name,
+            id: &self.id,
+            has_check: self.check.is_some(),
+            reason: Some(DROPPED),
+        };
+        let result = (&mut self.call).await;
+        let is_unknown = result.as_ref().is_err_and(|error| !error.is_not_done());
+        warning.reason = is_unknown.then_some("the call failed");
+        result
+    }
+}
+
+impl<T> fmt::Debug for Prepared<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call")
+            .field("name", &self.name)
+            .field("id", &self.id)
+            .finish_non_exhaustive()
+    }
 }
 
 struct WarnOnDrop<'a> {
-    call: &'a CallAttempt,
+    name: &'a str,
+    id: &'a str,
+    has_check: bool,
     /// Why the outcome is unknown, or `None` if it is known.
     reason: Option<&'static str>,
 }
 
 impl Drop for WarnOnDrop<'_> {
     fn drop(&mut self) {
+        let next_step = match self.has_check {
+            true => "a later delivery runs its check",
+            false => "it needs a check or `inboxctl calls`",
+        };
         if let Some(reason) = self.reason {
             tracing::warn!(
-                name = self.call.name,
-                id = self.call.id,
+                name = self.name,
+                id = self.id,
                 reason,
-                "the outcome of a call is unknown, so it needs a check or `inboxctl calls`"
+                "the outcome of a call is unknown, so {next_step}"
             );
         }
     }

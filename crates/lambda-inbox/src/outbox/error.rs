@@ -74,10 +74,17 @@ pub enum PublishError {
     /// The body could not be serialized as JSON.
     #[error("the body cannot be written as JSON: {0}")]
     Body(String),
+    /// The current role lacks a privilege. It needs USAGE on the inbox's schema, INSERT on the table
+    /// `outbox`, and for a FIFO destination, USAGE on the sequence `outbox_position`.
+    #[error(
+        "the message was not stored in the outbox: grant the current role USAGE on the inbox's \
+         schema, INSERT on its table outbox and USAGE on its sequence outbox_position"
+    )]
+    Privilege(#[source] sqlx::Error),
     /// The statement failed.
     #[error(
-        "the message was not stored in the outbox; if its table or a function is missing, or the \
-         role lacks privileges on them, run the migrate function"
+        "the message was not stored in the outbox; if its table or a function is missing, run the \
+         migrate function"
     )]
     Database(#[source] sqlx::Error),
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 /// transaction commits. Outside of a transaction, the message is stored immediately. Returns the
 /// message's id, which the receiver sees in the `inbox-id` attribute.
 ///
-/// If you call this outside of a handler, the role needs a consumer's privileges, the tables must
+/// If you call this outside of a handler, the role needs [these privileges](PublishError::Privilege), the tables must
 /// be in the schema set by `LAMBDA_INBOX_SCHEMA`, and the message is sent by the next scheduled
 /// relay run. In a test, check the result with `SELECT destination, body FROM lambda_inbox.outbox`.
 ///
@@ -62,6 +62,7 @@ pub async fn publish(
         Some("55P03") => PublishError::GroupInUse {
             advice: Box::new(RetryAdvice::AtOnce),
         },
+        Some("42501") => PublishError::Privilege(error),
         _ => PublishError::Database(error),
     })?;
     scope.record_published(row.id);

@@ -64,7 +64,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         // Handle: run the user's code in that transaction, and roll back unless it succeeds.
         let turn = worker.batch.timekeeper.begin_turn();
         let is_reused_session = claim.has_reused_session();
-        let calls = Calls::new(worker.store(), worker.batch, turn, self.is_bulk);
+        let only_record = set.positions.first().filter(|_| !self.is_bulk);
+        let calls = Calls::new(worker.store(), worker.batch, turn, only_record.copied());
         let handled = self.handle(worker, set, &messages, &mut claim, turn, &calls);
         let result = match handled.await {
             Err(fault) => Err(failed::roll_back(worker, claim, fault, turn).await),
@@ -161,7 +162,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             if !messages.is_empty() {
                 let handler = outbox.enter(self.call_and_check(messages, claim));
                 let result = Arc::clone(calls).enter(handler).await;
-                calls.retry_if_postponed(result)?;
+                calls.retry_if_unfinished(result)?;
             }
             Ok(())
         };

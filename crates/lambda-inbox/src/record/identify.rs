@@ -119,6 +119,7 @@ impl Record {
             transport_message_id: message_id,
             legacy: found_key.legacy,
         }));
+        self.call_scope = found_key.scope_from_message;
         Ok(found_key.weak)
     }
 

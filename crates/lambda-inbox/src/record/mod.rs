@@ -42,6 +42,8 @@ pub(crate) struct Record {
     /// The row to insert into the inbox table, including the key. After [`assign_keys`], a record
     /// has either an entry or a rejection.
     pub(crate) entry: Option<Arc<Entry>>,
+    /// The scope that owns the handler's calls of `once`. See [`FoundKey::scope_from_message`].
+    pub(crate) call_scope: Option<String>,
     /// A verdict that is known before the record runs, for example because it has no key. It
     /// becomes the record's verdict when the engine reaches the record, in its normal order.
     pub(crate) rejection: Option<Verdict>,
@@ -63,6 +65,7 @@ impl Record {
             content: Arc::default(),
             probe_key: None,
             entry: None,
+            call_scope: None,
             rejection: None,
             existing_row: OnceLock::new(),
             verdict: OnceLock::new(),

@@ -9,6 +9,7 @@ mod setup;
 mod simulated_call;
 mod snippets;
 mod telemetry;
+mod tenants;
 
 use lambda_inbox::sqlx;
 use lambda_inbox::tables::{Schema, migrate};

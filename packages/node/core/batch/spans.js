@@ -55,7 +55,7 @@ class Spans {
     const { members, record, key } = message;
     const attributes = members
       ? { 'messaging.batch.message_count': members.length }
-      : { 'messaging.message.id': record.messageId, ...(key && { 'lambda_inbox.key': key.id }) };
+      : { 'messaging.message.id': record.messageId, ...(key && { 'lambda_inbox.key': key.id, 'lambda_inbox.scope': key.source }) };
     const own = this.#open.get(message) ?? { span: this.#start(members?.[0] ?? message, attributes, members ?? [message]) };
     this.#open.set(message, own);
     return own;

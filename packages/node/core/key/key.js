@@ -19,7 +19,8 @@ const { Permanent, decode, isBlank, isNil, padded } = require('../source/item');
 
 /**
  * An id as the message has it. `problem` says why it cannot be a key, and `field` names its place if the source does not.
- * @typedef {Key & { problem?: string, field?: string }} Found
+ * `scopeFromMessage` is the source if the user's key has read it from the message, so that it may be a tenant.
+ * @typedef {Key & { problem?: string, field?: string, scopeFromMessage?: string }} Found
  */
 
 /**

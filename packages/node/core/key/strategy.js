@@ -62,7 +62,7 @@ function byPointer({ pointer, scope, scopeAt }) {
       const text = textIn(subject);
       const source = scopeIn?.(text) ?? scope ?? pointer;
       if (!fits(source)) throw new Error(`its body field "${scopeAt}" ${PART_RULE}`);
-      return { source, id: idIn(text), field: pointer };
+      return { source, id: idIn(text), field: pointer, scopeFromMessage: scopeIn && source };
     },
   };
 }

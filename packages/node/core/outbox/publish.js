@@ -11,12 +11,11 @@ const { activeTraceparent, untraced } = require('../ground/trace-context');
 /** @import { First, Published } from './outbox.js' */
 /** @import { PublishOptions } from '../../types/outbox.js' */
 
-const FIX =
-  "run the migrations (`npx --no-install lambda-inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and " +
-  'UPDATE on the table outbox and USAGE on the sequence outbox_position';
+const MIGRATE = "run the migrations (`npx --no-install lambda-inbox migrate`), and check the schema's name";
+const GRANT = "grant the current role USAGE on the inbox's schema, INSERT on its table outbox and USAGE on its sequence outbox_position";
 
-/** No such schema, table, function or column; no right. */
-const NEEDS_FIX = ['3F000', '42P01', '42883', '42703', '42501'];
+/** The SQLSTATEs of a missing schema, table, function or column. */
+const MISSING_OBJECT = ['3F000', '42P01', '42883', '42703'];
 
 /** Not Prisma's P2010, nor Node's EPIPE. */
 const SQLSTATE = /^([0-9][0-9A-Z]|F0|HV|P0|XX)[0-9A-Z]{3}$/;
@@ -79,7 +78,7 @@ async function runStatement(run, sql) {
   try {
     return await untraced(() => run(sql));
   } catch (error) {
-    throw withoutStatement('the message was not stored in the outbox', error);
+    throw withoutStatement('the message was not stored in the outbox', error, GRANT);
   }
 }
 
@@ -143,9 +142,10 @@ function integer(value, name) {
 
 /**
  * A new error with the SQLSTATE as its `code`, and without a cause. Clients put the statement into their errors, and so the body.
- * @type {(what: string, error: any) => Error}
+ * `grant` is the remedy for a missing privilege.
+ * @type {(what: string, error: any, grant: string) => Error}
  */
-function withoutStatement(what, error) {
+function withoutStatement(what, error, grant) {
   const errors = chain(error).reverse();
   const found = errors.find((it) => SQLSTATE.test(it.originalCode ?? it.code));
   const code = found && (found.originalCode ?? found.code);
@@ -153,7 +153,8 @@ function withoutStatement(what, error) {
   // Knex writes the statement and " - " in front of the driver's text.
   const [line] = String(cause?.originalMessage ?? cause?.message ?? error).replace(/^(SELECT .*?\)|DO .*?') - /, '').trim().split('\n');
   const reason = /base64|[A-Za-z0-9+/]{100}/.test(line) ? 'the query failed' : line;
-  const message = `${what}: ${reason}${NEEDS_FIX.includes(code) ? `; ${FIX}` : ''}`;
+  const fix = code === '42501' ? grant : MISSING_OBJECT.includes(code) && MIGRATE;
+  const message = `${what}: ${reason}${fix ? `; ${fix}` : ''}`;
   return Object.assign(new Error(message), { name: 'LambdaInbox.OutboxError', code });
 }
 

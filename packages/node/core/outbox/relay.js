@@ -39,7 +39,7 @@ async function relay(sender, published, ends) {
       page = await sendRows(sender, run, wanted, beginUntil, until);
     };
     await sender.transaction(work, until + NOTE_MS - clock.now()).catch((error) => {
-      throw withoutStatement('the outbox cannot be used', error);
+      throw withoutStatement('the outbox cannot be used', error, 'grant the role SELECT and UPDATE on the table outbox');
     });
     if (page.hasMore) continue;
     uncommitted.push(...some.filter(({ transactionId }) => page.open.includes(transactionId)));

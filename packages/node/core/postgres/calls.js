@@ -8,24 +8,32 @@ const { unwatched } = require('../clients/run');
 const { clock } = require('../ground/clock');
 const { Late, endsWithin } = require('../ground/deadline');
 const { hasState, reason } = require('../ground/errors');
-const { bytes, first, fromHex, literal, schema } = require('../ground/sql');
+const { first, fromHex, literal, schema } = require('../ground/sql');
 const { RESERVE_MS } = require('../record/messages');
 
-/** @typedef {{ name: string, id: string, attempt: string, label: string, checkAfterSeconds: number }} Call */
+/**
+ * `scope` owns the call, and is undefined if any message may use it.
+ * @typedef {{ name: string, id: string, scope?: string, attempt: string, label: string, checkAfterSeconds: number, check?: () => unknown }} Call
+ */
 
 /**
- * @typedef {{ state: 'call' } | { state: 'done', result: string } | { state: 'retry', reason: string }
+ * The kind is null if an earlier release has stored the result. Then only the handler knows whether it is JSON.
+ * @typedef {{ kind: 'text' | 'json' | 'missing' | null, result: string }} CallResult
+ */
+
+/**
+ * @typedef {{ state: 'call' } | ({ state: 'done' } & CallResult) | { state: 'retry' | 'other_scope', reason: string }
  *   | { state: 'unknown', attempt: string, reason: string }} CallState
  */
 
 /** How long to wait for one response, because an idle connection may have died silently. It exceeds the SQL functions' lock timeout. */
 const RESPONSE_MS = 3000;
 
-/** end_call stores an empty result in place of one that is longer than this. */
+/** The size of the longest result that end_call stores. */
 const RESULT_BYTES_MAX = 256 * 1024;
 
-/** A longer result must be prefixed with the byte 0xFF, which tells end_call that it has not been cut off. */
-const UNMARKED_BYTES_MAX = 512;
+/** The result of a call that is done, but whose value cannot be stored. @type {CallResult} */
+const MISSING = { kind: 'missing', result: '' };
 
 /**
  * The SQLSTATEs of an invalid argument, of a missing function or privilege, and of a query in an open transaction. If that transaction is
@@ -35,7 +43,9 @@ const REFUSALS = /^(22...|42...|25001)$/;
 
 const NEEDS_SPARE = 'once needs a free connection, in the pool and in any pooler, while each running message holds another';
 
-const UNKNOWN_OUTCOME = 'the outcome of a call is unknown, so it needs a check or `inboxctl calls`';
+/** @param {Call} call */
+const unknownOutcome = ({ check }) =>
+  `the outcome of a call is unknown, so ${check ? 'a later delivery runs its check' : 'it needs a check or `inboxctl calls`'}`;
 
 /** A query has certainly changed nothing, because it was not sent or the database has refused it. */
 class NotRecorded extends Error {}
@@ -45,7 +55,7 @@ class Calls {
   running = new Map();
   /** The calls that may still send a request to their service. @type {Set<Call>} */
   sending = new Set();
-  /** The outcomes that this process knows, but the table may not. Null means that the service has not acted. @type {Map<Call, string | null>} */
+  /** The outcomes that this process knows, but the table may not. Null means that the service has not acted. @type {Map<Call, CallResult | null>} */
   #unrecorded = new Map();
 
   /**
@@ -68,6 +78,7 @@ class Calls {
       hasTime ? literal(call.attempt) : 'NULL',
       literal(String(call.checkAfterSeconds)),
       replaces ? literal(replaces) : 'NULL',
+      scopeSql(call),
     ];
     try {
       const state = await this.#query('begin_call', call, values);
@@ -87,7 +98,7 @@ class Calls {
   /**
    * Stores a result, or deletes the attempt if `result` is null. Returns the result that the table has now. If the query fails, it returns
    * `result`, because the message may still be able to commit, and `finish` tries again.
-   * @type {(call: Call, result: string | null) => Promise<string | null>}
+   * @type {(call: Call, result: CallResult | null) => Promise<CallResult | null>}
    */
   end(call, result) {
     this.#unrecorded.set(call, result);
@@ -115,7 +126,7 @@ class Calls {
     /** @type {Map<Call, string>} */
     const reasons = new Map();
     const leftMs = () => ends - RESERVE_MS / 4 - clock.now();
-    /** @type {(call: Call, result: string | null) => Promise<unknown>} */
+    /** @type {(call: Call, result: CallResult | null) => Promise<unknown>} */
     const retry = (call, result) =>
       this.#record(call, result).catch((error) => {
         reasons.set(call, explain(error));
@@ -129,7 +140,7 @@ class Calls {
     }
     // Lambda would freeze such a call, and could thaw it after another delivery's check has found nothing.
     if (!this.sending.size || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-    for (const { name, id } of this.sending) log('warn', UNKNOWN_OUTCOME, { name, id });
+    for (const call of this.sending) log('warn', unknownOutcome(call), { name: call.name, id: call.id });
     const labels = [...this.sending].map(({ label }) => label).join(', ');
     log(
       'error',
@@ -138,11 +149,11 @@ class Calls {
     process.exit(1);
   }
 
-  /** @type {(call: Call, result: string | null) => Promise<string | null>} */
+  /** @type {(call: Call, result: CallResult | null) => Promise<CallResult | null>} */
   async #record(call, result) {
-    const stored = await this.#query('end_call', call, [literal(call.attempt), resultSql(result)]);
+    const stored = await this.#query('end_call', call, [literal(call.attempt), resultSql(result), scopeSql(call)]);
     this.#unrecorded.delete(call);
-    return stored.result;
+    return result && stored;
   }
 
   /**
@@ -164,12 +175,15 @@ class Calls {
   }
 }
 
-/** @type {(result: string | null) => string} */
-function resultSql(result) {
-  const data = Buffer.from(result ?? '');
-  if (data.length <= UNMARKED_BYTES_MAX) return bytes(result);
-  return fromHex(data.length <= RESULT_BYTES_MAX ? `ff${data.toString('hex')}` : '');
+/** Returns the arguments `result` and `kind` of end_call. @type {(outcome: CallResult | null) => string} */
+function resultSql(outcome) {
+  if (!outcome) return 'NULL, NULL';
+  const { result, kind } = Buffer.byteLength(outcome.result) <= RESULT_BYTES_MAX ? outcome : MISSING;
+  return `${fromHex(Buffer.from(result).toString('hex'))}, '${kind}'`;
 }
+
+/** @param {Call} call */
+const scopeSql = ({ scope }) => (scope === undefined ? 'NULL' : literal(scope));
 
 /** @type {(error: unknown) => string} */
 function explain(error) {
@@ -179,4 +193,4 @@ function explain(error) {
   return reason(error, 0).replace(/decode\('\w+'/g, 'decode(...');
 }
 
-module.exports = { Calls, NEEDS_SPARE, UNKNOWN_OUTCOME };
+module.exports = { Calls, MISSING, NEEDS_SPARE, unknownOutcome };

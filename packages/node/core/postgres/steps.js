@@ -111,6 +111,7 @@ class Steps {
     const { attempt, handler, message } = this;
     if (!message.isIgnored && !attempt.wasStopped) {
       this.#run = new Run(handler, this.invocation, message.record.messageId, () => this.#ends - clock.now());
+      this.#run.callScope = message.found?.scopeFromMessage;
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);
     }

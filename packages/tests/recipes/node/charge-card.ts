@@ -17,7 +17,7 @@ export const handler = inbox.handler(async ({ body: payment }, tx) => {
     if (!found) throw new NotDone('no charge found');
     return found;
   };
-  const charge = await inbox.once('charge', payment.attempt_id, call, { json: true, check });
+  const charge = await inbox.once('charge', payment.attempt_id, call, { check });
   const row = [payment.attempt_id, payment.order_id, charge.id, charge.status];
   await tx.query('INSERT INTO charge VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', row);
 });

@@ -10,7 +10,7 @@ const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan })
 
 export const handler = inbox.handler(async ({ body: loan }, tx) => {
   const request = JSON.stringify({ reference: loan.id, company: loan.company });
-  const answer = await inbox.once('report', loan.id, () => post('/reports', request), { json: true });
+  const answer = await inbox.once('report', loan.id, () => post('/reports', request));
   const report = Report.parse(answer);
   await tx.query('INSERT INTO credit_report VALUES ($1, $2) ON CONFLICT DO NOTHING', [loan.id, report.score]);
 });

@@ -19,5 +19,5 @@ inbox = create_inbox("loans", connect, schema=Loan)
 def handler(message: InboxMessage[Loan], tx: Connection) -> None:
     loan = message.body
     request = json.dumps({"reference": loan.id, "company": loan.company})
-    report = inbox.once("report", loan.id, lambda: post("/reports", request), json=True)
+    report = inbox.once("report", loan.id, lambda: post("/reports", request))
     tx.execute("INSERT INTO credit_report VALUES (%s, %s) ON CONFLICT DO NOTHING", [loan.id, report["score"]])

@@ -22,6 +22,7 @@ An attempt cannot be resolved while it may still be running, which by default is
 Examples:
   inboxctl calls
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result ch_3PqK8w
+  inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result-json '{\"id\": \"ch_3PqK8w\"}'
   inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
 
 const RESOLVE_HINT: &str = "\
@@ -32,7 +33,7 @@ If a call has a `check`, the next delivery runs it, and repeats the call if it f
 
 If the log says \"is unknown, so it was not repeated\", or the `check` keeps failing,
 look up the call's ID in the service, and then run:
-  inboxctl calls done ATTEMPT --result VALUE   if the service has acted
+  inboxctl calls done ATTEMPT --result VALUE   if the service has acted (--result-json for an object)
   inboxctl calls not-done ATTEMPT...           if it certainly has not
 ";
 
@@ -66,12 +67,15 @@ pub(crate) async fn run(
     let answer = common.call(&command).await?;
     match common.json {
         true => print::json(&answer)?,
-        false => print!("{}", format_list(&answer, command.consumer.as_deref())),
+        false => print!(
+            "{}",
+            format_list(common, &answer, command.consumer.as_deref())
+        ),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn format_list(answer: &CallsAnswer, consumer: Option<&str>) -> String {
+fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) -> String {
     if answer.calls.is_empty() {
         return format!("No call{} has an unknown outcome.\n", of_consumer(consumer));
     }
@@ -100,7 +104,7 @@ fn format_list(answer: &CallsAnswer, consumer: Option<&str>) -> String {
         text += "A call that may be running needs no action, and cannot be resolved yet.\n";
     }
     if answer.calls.iter().any(|call| call.running_until.is_none()) {
-        text += RESOLVE_HINT;
+        text += &common.with_function(RESOLVE_HINT);
     }
     text
 }

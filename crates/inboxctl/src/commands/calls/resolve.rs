@@ -27,11 +27,19 @@ pub(super) enum Resolution {
         /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
         #[arg(required = true, value_name = "ATTEMPT")]
         attempts: Vec<String>,
-        /// What `once` returns to the handler, such as the charge's ID, or JSON text if the call returns JSON. The default is an empty string
-        #[arg(long, value_name = "VALUE")]
+        /// The string that `once` returns to the handler, such as the charge's ID. Without a result, a handler that needs one fails
+        #[arg(long, value_name = "VALUE", group = "any_result")]
         result: Option<String>,
+        /// The result as JSON, if the call returns an object, an array, a number or a boolean
+        #[arg(
+            long,
+            value_name = "JSON",
+            group = "any_result",
+            allow_negative_numbers = true
+        )]
+        result_json: Option<String>,
         /// Overwrite the result if the call already has one
-        #[arg(long, requires = "result")]
+        #[arg(long, requires = "any_result")]
         replace: bool,
     },
     /// Record that the service has not acted, so that the next delivery makes the call
@@ -60,10 +68,13 @@ impl Resolution {
             .collect()
     }
 
-    /// Returns the result, unless it is empty.
     fn result(&self) -> Option<&str> {
         match self {
-            Self::Done { result, .. } => result.as_deref().filter(|result| !result.is_empty()),
+            Self::Done {
+                result,
+                result_json,
+                ..
+            } => result.as_deref().or(result_json.as_deref()),
             Self::NotDone { .. } => None,
         }
     }
@@ -84,11 +95,11 @@ impl Resolution {
             Some("VALUE") => {
                 "VALUE is a placeholder: pass what the call returns, such as the charge's ID"
             }
-            Some(_) if attempts.len() > 1 => {
-                "--result belongs to one call: run the command once for each attempt"
+            Some("") if matches!(self, Self::Done { replace: true, .. }) => {
+                "--replace requires a result that is not empty"
             }
-            None if matches!(self, Self::Done { replace: true, .. }) => {
-                "--replace requires a --result that is not empty"
+            Some(result) if !result.is_empty() && attempts.len() > 1 => {
+                "a result belongs to one call: run the command once for each attempt"
             }
             _ => return None,
         };
@@ -114,8 +125,8 @@ impl Resolution {
             ),
             Self::Done { .. } => (
                 "done",
-                "The call is not repeated. Without --result, the handler gets an empty string, or \
-                 fails if it expects JSON.",
+                "The call is not repeated. Without a result, a handler that needs one fails. So \
+                 does Rust's `once`, for which you can pass --result ''.",
             ),
         }
     }
@@ -134,8 +145,18 @@ impl Resolution {
             progress.set_message(format!("attempt {} of {}", index + 1, attempts.len()));
             command.resolve = Some(match self {
                 Self::Done {
-                    result, replace, ..
-                } => CallResolution::done(attempt.to_owned(), result.clone(), *replace),
+                    result_json,
+                    replace,
+                    ..
+                } => {
+                    let result = self.result().map(str::to_owned);
+                    CallResolution::done(
+                        attempt.to_owned(),
+                        result,
+                        result_json.is_some(),
+                        *replace,
+                    )
+                }
                 Self::NotDone { .. } => CallResolution::not_done(attempt.to_owned()),
             });
             match common.call(&command).await {

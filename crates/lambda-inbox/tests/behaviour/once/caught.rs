@@ -18,19 +18,69 @@ async fn catch_and_return(result: Result<(), HandlerError>) -> Result<(), Handle
 }
 
 #[tokio::test]
-async fn the_calls_own_error_not_done_an_invalid_id_and_an_unknown_outcome_can_be_caught() {
-    let world = World::new().await;
+async fn not_done_and_an_invalid_id_can_be_caught() {
     let work = async {
         once("notice", "b", async { Err(CallError::not_done("429")) })
             .await
             .unwrap_err();
         once("notice", " ", never()).await.unwrap_err();
         once("notice", "\0", never()).await.unwrap_err();
-        leave_unknown().await
+        Ok(())
     };
-    assert_eq!(world.run(work).await.0, Processed);
+    assert_eq!(World::new().await.run(work).await.0, Processed);
+}
+
+#[tokio::test]
+async fn a_message_does_not_commit_while_its_call_may_have_acted() {
+    let world = World::new().await;
+    let assert_fails = async |(outcome, reason): (_, String), cause: &str| {
+        assert_eq!((outcome, world.keys().await), (Failed, 0), "{reason}");
+        assert!(
+            reason.contains("inside the call") && reason.contains(cause),
+            "{reason}"
+        );
+    };
+    assert_fails(world.run(leave_unknown()).await, "reset").await;
     world.age_attempts(120).await;
-    assert_eq!(world.run(catch_and_return(Ok(()))).await.0, Processed);
+    assert_fails(
+        world.run(catch_and_return(Ok(()))).await,
+        "inboxctl calls done",
+    )
+    .await;
+    let check_fails = async {
+        let call = once("notice", "a", never()).check(async { Err("status 503".into()) });
+        call.await.unwrap_err();
+        Ok(())
+    };
+    assert_fails(world.run(check_fails).await, "status 503").await;
+
+    world
+        .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
+        .await;
+    assert_fails(world.run(catch_and_return(Ok(()))).await, "is missing").await;
+
+    let dropped = async {
+        let started = tokio::sync::Notify::new();
+        let call = once("notice", "slow", async {
+            started.notify_one();
+            std::future::pending().await
+        });
+        tokio::select! {
+            _ = call.into_future() => unreachable!(),
+            () = started.notified() => Ok(()),
+        }
+    };
+    assert_fails(world.run(dropped).await, "was dropped").await;
+}
+
+#[tokio::test]
+async fn an_optional_call_can_handle_its_error_itself() {
+    let work = async {
+        let push = async { Err::<String, _>("reset") };
+        once("notice", "a", async { Ok(push.await.unwrap_or_default()) }).await?;
+        Ok(())
+    };
+    assert_eq!(World::new().await.run(work).await.0, Processed);
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ mod concurrent;
 mod faults;
 mod protocol;
 mod results;
+mod scopes;
 mod time;
 
 use crate::observability::telemetry::Lines;

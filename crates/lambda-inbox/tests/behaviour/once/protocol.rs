@@ -163,7 +163,7 @@ async fn an_inner_call_that_was_not_done_does_not_repeat_the_outer_one() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
+async fn a_result_that_cannot_be_stored_is_not_logged() {
     async fn handler(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
         let (result, expected) = match message.body.as_str() {
             "fits" => ("é".repeat(256), "é".repeat(256)),
@@ -171,7 +171,7 @@ async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
                 let text = "SECRETé".repeat(32 * 1024) + "x";
                 (text.clone(), text)
             }
-            _ => ("SECRET\0".to_owned(), String::new()),
+            _ => ("SECRET\0".to_owned(), "SECRET\0".to_owned()),
         };
         assert_eq!(
             once("mail", &message.body, async { Ok(result) }).await?,
@@ -186,13 +186,14 @@ async fn a_result_that_cannot_be_stored_becomes_empty_and_is_not_logged() {
     let service = world.inbox().build().unwrap().text_handler(handler);
     let answer = world.deliver(&service, MINUTE, many(["fits", "long", "nul"]));
     assert_eq!(answer.await, Ok(vec![]));
-    assert!(world.calls().await.ends_with("é long= nul="));
-    let log = lines.text();
-    assert_eq!(
-        log.matches("an empty result was stored").count(),
-        2,
-        "{log}"
+    assert!(
+        world
+            .calls()
+            .await
+            .ends_with(r#"é long= nul="SECRET\u0000""#)
     );
+    let log = lines.text();
+    assert_eq!(log.matches("cannot be stored").count(), 1, "{log}");
     assert!(
         !log.contains("SECRET") && !log.contains("HAPPENS AGAIN"),
         "{log}"

@@ -5,6 +5,7 @@ use crate::support::World;
 use lambda_inbox::Outcome::{Failed, Poison, Processed};
 use lambda_inbox::{CallError, once, once_json};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +93,7 @@ async fn a_value_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_nam
             .await;
         assert_eq!(world.run(replay()).await.0, Processed);
         let log = log.text();
-        assert_eq!(log.matches("cannot be stored as JSON").count(), 1);
+        assert_eq!(log.matches("cannot be stored as").count(), 1);
         assert!(
             !log.contains("SECRET") && !log.contains("acted twice"),
             "{log}"
@@ -127,14 +128,73 @@ async fn text_above_the_limit_reaches_the_run_that_has_it() {
     let work = async {
         let text = "x".repeat(LIMIT + 1);
         assert!(once("label", "called", async { Ok(text.clone()) }).await? == text);
-        assert_eq!(once("label", "called", never()).await?, "");
+        let checked = once("label", "called", never()).check(async { Ok(text.clone()) });
+        assert!(checked.await? == text);
         let lost = once("label", "found", async { Err("reset".into()) });
         lost.check_after(Duration::ZERO).await.unwrap_err();
         let checked = once("label", "found", never()).check(async { Ok(text.clone()) });
         assert!(checked.check_after(Duration::ZERO).await? == text);
         Ok(())
     };
-    assert_eq!(World::new().await.run(work).await.0, Processed);
+    let world = World::new().await;
+    assert_eq!(world.run(work).await.0, Processed);
+    let replay = async { Ok(once("label", "called", never()).await.map(drop)?) };
+    let (outcome, reason) = world.run(replay).await;
+    assert!(
+        outcome == Poison && reason.contains("is missing"),
+        "{reason}"
+    );
+}
+
+#[tokio::test]
+async fn text_is_never_mistaken_for_json() {
+    let world = World::new().await;
+    let work = async {
+        for text in ["42", "\"42\"", "null", "", "a\0b"] {
+            once("label", text.len(), async { Ok(text.to_owned()) }).await?;
+            let stored: Value = once_json("label", text.len(), never()).await?;
+            assert_eq!(stored, once("label", text.len(), never()).await?);
+            assert!(stored.is_string());
+        }
+        assert_eq!(once("label", 3, never()).await?, "a\0b");
+        once_json("code", 1, async { Ok("A-7".to_owned()) }).await?;
+        assert_eq!(once("code", 1, never()).await?, "A-7");
+        once_json("code", 2, async { Ok([7]) }).await?;
+        Ok(once("code", 2, never()).await.map(drop)?)
+    };
+    let (outcome, reason) = world.run(work).await;
+    assert!(
+        outcome == Poison && reason.contains("\"code\" for \"2\""),
+        "{reason}"
+    );
+}
+
+#[tokio::test]
+async fn a_result_without_a_kind_is_read_as_the_handler_says() {
+    let world = World::new().await;
+    world
+        .sql("SELECT lambda_inbox.end_call('payments', 'rate', '1', gen_random_uuid(), '42')")
+        .await;
+    let work = async {
+        assert_eq!(once("rate", 1, never()).await?, "42");
+        assert_eq!(once_json("rate", 1, never::<u8>()).await?, 42);
+        Ok(())
+    };
+    assert_eq!(world.run(work).await.0, Processed);
+}
+
+#[tokio::test]
+async fn an_operator_who_gives_no_result_only_satisfies_a_call_that_returns_nothing() {
+    let world = World::new().await;
+    let lost = once("mail", 1, async { Err("reset".into()) }).check_after(Duration::ZERO);
+    world.run(async { Ok(lost.await.map(drop)?) }).await;
+    world
+        .sql("SELECT lambda_inbox.resolve_call(attempt, true) FROM lambda_inbox.inbox_call")
+        .await;
+    let nothing = async { Ok(once_json("mail", 1, never::<()>()).await?) };
+    assert_eq!(world.run(nothing).await.0, Processed);
+    let text = async { Ok(once("mail", 1, never()).await.map(drop)?) };
+    assert_eq!(world.run(text).await.0, Poison);
 }
 
 #[tokio::test]
@@ -150,7 +210,7 @@ async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_a
         (
             Err(CallError::not_done("no label")),
             Failed,
-            "as JSON under 128 KiB",
+            "with under 128 KiB",
         ),
         (Err("status 503".into()), Failed, "status 503"),
         (Ok(long()), Processed, ""),
@@ -168,36 +228,45 @@ async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_a
 }
 
 #[tokio::test]
-async fn a_check_that_finds_nothing_or_an_empty_list_gets_one_warning() {
+async fn a_check_that_returns_an_empty_search_fails() {
+    let world = World::new().await;
+    let lost = once("charge", 1, async { Err("reset".into()) }).check_after(Duration::ZERO);
+    world.run(async { Ok(lost.await.map(drop)?) }).await;
+    for nothing in [json!([]), json!({}), json!(null), json!(false)] {
+        let call = once_json("charge", 1, never()).check(async { Ok(nothing) });
+        let (outcome, reason) = world
+            .run(async { Ok(call.check_after(Duration::ZERO).await.map(drop)?) })
+            .await;
+        assert!(
+            outcome == Failed && reason.contains("CallError::not_done"),
+            "{reason}"
+        );
+        assert_eq!(world.calls().await, "1=?");
+    }
+    let call = once_json("charge", 1, never()).check(async { Ok(()) });
+    let work = async { Ok(call.check_after(Duration::ZERO).await?) };
+    assert_eq!(world.run(work).await.0, Processed);
+}
+
+#[tokio::test]
+async fn the_warnings_say_what_happens_to_a_call_with_a_check() {
     let world = World::new().await;
     let (log, _guard) = capture_log();
-    let work = async {
-        for (id, found) in [
-            ("empty", Ok(vec![])),
-            ("found", Ok(vec![1])),
-            ("missing", Err(CallError::not_done("no charge"))),
-        ] {
-            let lost = once_json::<Vec<u8>>("charge", id, async { Err("reset".into()) });
-            lost.check_after(Duration::ZERO).await.unwrap_err();
-            let call = once_json("charge", id, async { Ok(vec![2]) }).check(async { found });
-            call.check_after(Duration::ZERO).await?;
-        }
-        Ok(())
-    };
-    assert_eq!(world.run(work).await.0, Processed);
-    assert_eq!(world.calls().await, "empty=[] found=[1] missing=[2]");
-    let log = log.text();
-    for (text, id) in [
-        ("return CallError::not_done", "\"empty\""),
-        (
-            "a call is made again, because its check found nothing",
-            "\"missing\"",
-        ),
-    ] {
-        let lines = Vec::from_iter(log.lines().filter(|line| line.contains(text)));
-        assert!(
-            matches!(lines[..], [line] if line.contains("WARN") && line.contains(id)),
-            "{log}"
+    for (response, outcome) in [(Err("reset".into()), Failed), (Ok([2]), Processed)] {
+        let call = once_json("charge", 1, async { response })
+            .check(async { Err(CallError::not_done("no charge")) })
+            .check_after(Duration::ZERO);
+        assert_eq!(
+            world.run(async { Ok(call.await.map(drop)?) }).await.0,
+            outcome
         );
+    }
+    let log = log.text();
+    for (text, count) in [
+        ("a later delivery runs its check", 1),
+        ("a call is made again, because its check found nothing", 1),
+        ("needs a check", 0),
+    ] {
+        assert_eq!(log.matches(text).count(), count, "{log}");
     }
 }

@@ -71,6 +71,45 @@ async fn after_a_restore_or_a_forgotten_key_the_ids_are_the_same() {
 }
 
 #[tokio::test]
+async fn a_role_that_cannot_read_the_outbox_publishes_and_a_missing_grant_is_named() {
+    let world = World::new().await;
+    let options = world.database.create_role(&[]).await.unwrap();
+    let role = options.get_username().to_owned();
+    let switch = format!("GRANT \"{role}\" TO CURRENT_USER; SET LOCAL ROLE \"{role}\"");
+    let handler = lambda_inbox::handler_fn(async move |order: &Message<String>, tx| {
+        sqlx::raw_sql(sqlx::AssertSqlSafe(switch.clone()))
+            .execute(&mut *tx)
+            .await?;
+        ship(order, tx).await
+    });
+    let service = world.inbox().build().unwrap().text_handler(handler);
+    for grant in [
+        "USAGE ON SCHEMA lambda_inbox",
+        "INSERT ON lambda_inbox.outbox",
+        "USAGE ON SEQUENCE lambda_inbox.outbox_position",
+    ] {
+        world.deliver(&service, MINUTE, many(["7"])).await.unwrap();
+        let reason = world.reports()[0].reason.clone().unwrap();
+        assert!(reason.contains("grant the current role"), "{reason}");
+        let grant = sqlx::AssertSqlSafe(format!("GRANT {grant} TO \"{role}\""));
+        sqlx::raw_sql(grant)
+            .execute(&mut world.admin().await)
+            .await
+            .unwrap();
+    }
+    // In the second run, the rows of the first are queued again.
+    for _ in 0..2 {
+        assert_eq!(
+            world.deliver(&service, MINUTE, many(["7"])).await,
+            Ok(vec![])
+        );
+        let (ids, waiting) = outbox(&world).await;
+        assert_eq!((ids.len(), waiting), (3, 3));
+        run(&world, "UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now(); DELETE FROM lambda_inbox.inbox").await;
+    }
+}
+
+#[tokio::test]
 async fn a_skipped_message_stays_skipped_if_only_its_traceparent_differs() {
     async fn traced(_: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let random = sqlx::query_scalar("SELECT md5(random()::text)");

@@ -58,6 +58,7 @@ def _explain(log: Log, message: Message, verdict: Verdict) -> None:
     fields = {
         "message_id": message.record["messageId"],
         "key": message.key and message.key.id,
+        "scope": message.key and message.key.source,
         "outcome": verdict.outcome,
         "reason": reason,
     }

@@ -65,7 +65,7 @@ class Spans:
             return self._open.pop(message)
         if message.members:
             return self._start(message.members[0], {"messaging.batch.message_count": len(message.members)}, message.members)
-        key = {"lambda_inbox.key": message.key.id} if message.key else {}
+        key = {"lambda_inbox.key": message.key.id, "lambda_inbox.scope": message.key.source} if message.key else {}
         return self._start(message, {"messaging.message.id": message.record["messageId"], **key}, [message])
 
     def _start(self, message: Message, own: dict[str, Any], linked: Sequence[Message]) -> Any:

@@ -56,6 +56,8 @@ class Found(NamedTuple):
     field: str = ""
     is_weak: bool = False
     advice: str = ""
+    # The source, if the user's key has read it from the message, so that it may be a tenant.
+    scope_from_message: str | None = None
 
 
 class Subject(NamedTuple):

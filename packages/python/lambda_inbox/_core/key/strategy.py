@@ -48,7 +48,7 @@ class JsonPointer:
                 raise ValueError("the body is not JSON, or it is nested too deeply") from None
             if not fits(source := scope_in(tree) if scope_in else scope):
                 raise ValueError(f'its body field "{self.scope_at}" {PART_RULE}')
-            return Found(source, id_in(tree), field=self.pointer)
+            return Found(source, id_in(tree), field=self.pointer, scope_from_message=source if scope_in else None)
 
         return find
 

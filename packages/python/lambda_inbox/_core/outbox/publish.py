@@ -15,13 +15,11 @@ from ..ground.trace_context import active_traceparent, untraced
 from ..record.inbox_message import origin_of
 from .outgoing import attributes_text, body_text
 
-FIX = (
-    "run the migrations (`python -m lambda_inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and UPDATE "
-    "on the table outbox and USAGE on the sequence outbox_position"
-)
+MIGRATE = "run the migrations (`python -m lambda_inbox migrate`), and check the schema's name"
+GRANT = "grant the current role USAGE on the inbox's schema, INSERT on its table outbox and USAGE on its sequence outbox_position"
 
-# No such schema, table, function or column; no right.
-NEEDS_FIX = ("3F000", "42P01", "42883", "42703", "42501")
+# The SQLSTATEs of a missing schema, table, function or column.
+MISSING_OBJECT = ("3F000", "42P01", "42883", "42703")
 
 INTEGER_MAX = 2**31 - 1
 
@@ -105,7 +103,7 @@ async def _run_statement(run: Run, sql: str) -> Any:
         with untraced():
             return await run(sql)
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        failure = without_statement("the message was not stored in the outbox", error)
+        failure = without_statement("the message was not stored in the outbox", error, GRANT)
     # In the except clause, the driver's error would become the context of ours.
     raise failure
 
@@ -156,11 +154,12 @@ def _integer(value: object, name: str) -> str:
     return str(min(value, INTEGER_MAX))
 
 
-def without_statement(what: str, error: Exception) -> OutboxError:
+def without_statement(what: str, error: Exception, grant: str) -> OutboxError:
     """A new error with the same SQLSTATE. Clients put the statement into their errors, and so the body."""
     cause, state = _chain(error)[-1], sqlstate(error)
     line = str(cause).partition("\n")[0] or type(cause).__name__
     reason = "the query failed" if re.search("base64|[A-Za-z0-9+/]{100}", line) else line
-    new = OutboxError(f"{what}: {reason}" + (f"; {FIX}" if state in NEEDS_FIX else ""))
+    fix = f"; {grant}" if state == "42501" else f"; {MIGRATE}" if state in MISSING_OBJECT else ""
+    new = OutboxError(f"{what}: {reason}{fix}")
     new.sqlstate = state or None
     return new

@@ -74,7 +74,7 @@ class Relay:
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
             if clock.now() >= self._until + NOTE:
                 raise TimeoutError("the database did not answer in time") from None
-            raise without_statement("the outbox cannot be used", error) from None
+            raise without_statement("the outbox cannot be used", error, "grant the role SELECT and UPDATE on the table outbox") from None
         return page
 
     async def _send_in_order(self, groups: list[list[Row]]) -> list[Answer]:

@@ -18,17 +18,14 @@ from ..ground.driver import _value
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.sql import _literal, _schema, from_hex
 from ..ground.threads import within
-from .call_results import AsJson, AsText
+from .call_results import MISSING, CallResult, encode
 from .lease import Lease
 
 # The longest wait for the response to one query, in seconds.
 RESPONSE_TIMEOUT = 3.0
 
-# end_call stores an empty result in place of a longer one.
+# The size of the longest result that end_call stores.
 RESULT_BYTES_MAX = 256 * 1024
-
-# A longer result must be prefixed with the byte 0xFF, which tells end_call that it has not been cut off.
-UNMARKED_BYTES_MAX = 512
 
 # The SQLSTATEs with which the server rejects a query's arguments, its caller, its transaction or a missing function.
 REJECTIONS = ("0A", "22", "25001", "3F", "42")
@@ -43,6 +40,10 @@ DIFFERENT_RESULT = (
     "a call already has a different result, so the service may have acted twice: check the delay before a check, and any resolution by an "
     "operator"
 )
+UNFIT_RESULT = (
+    "a call's result is not text or plain JSON of at most 256 KiB, so it was not stored, and a retry that uses it fails unless a check "
+    "returns it: return only the fields that you need, or nothing"
+)
 NOT_STORED = "the outcome of a call was not stored, so `inboxctl calls` may list it as unknown"
 STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the process exits to keep it from acting after a later check"
 
@@ -50,10 +51,12 @@ STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the
 class CallAttempt:
     """One attempt to make a call."""
 
-    def __init__(self, name: str, id: str, format: AsText | AsJson, message_id: str):
+    def __init__(self, name: str, id: str, scope: str | None, is_json: bool, message_id: str):
         self.name = name
         self.id = id
-        self.format = format
+        # The scope that owns the call, or NULL if any message may use it.
+        self.scope_sql = "NULL" if scope is None else _literal(scope)
+        self.is_json = is_json
         self.log_fields = {"message_id": message_id, "name": name, "call": name, "id": id}
         self.uuid = uuid.uuid4()
         self.label = label_of(name, id)
@@ -100,10 +103,8 @@ class Calls:
         # The tasks, coroutines, threads and futures that may still be making a call.
         self.running: set[Any] = set()
 
-    def new_attempt(self, name: str, id: str, format: AsText | AsJson, message_id: str) -> CallAttempt:
-        attempt = CallAttempt(name, id, format, message_id)
+    def add(self, attempt: CallAttempt) -> None:
         self._attempts.append(attempt)
-        return attempt
 
     async def begin(
         self, attempt: CallAttempt, has_time: bool, check_after: float, replaces: str | None, is_held: Callable[[], bool]
@@ -111,7 +112,7 @@ class Calls:
         """Looks up the call, and records the attempt if the call may be made. Returns the answer of begin_call, or the state "held"
         without a query if `is_held` is true when the spare connection becomes free."""
         arguments = [f"'{attempt.uuid}'" if has_time else "NULL", f"'{check_after}'", _literal(replaces) if replaces else "NULL"]
-        query = self._new_query("begin_call", attempt, arguments)
+        query = self._new_query("begin_call", attempt, [*arguments, attempt.scope_sql])
         # If the response never arrives, the attempt may be recorded although no call was made.
         attempt.outcome = NOT_DONE if has_time else NOTHING_TO_RECORD
         try:
@@ -129,16 +130,15 @@ class Calls:
             attempt.outcome = NOTHING_TO_RECORD
         return answer
 
-    async def end(self, attempt: CallAttempt, is_last_try: bool = False) -> str:
+    async def end(self, attempt: CallAttempt, is_last_try: bool = False) -> CallResult:
         """Records the attempt's outcome, and returns the result that later runs will get. If the database is unavailable, the handler
         still gets its result, because its message may be able to commit."""
         outcome = attempt.outcome
         if outcome is NOTHING_TO_RECORD:
-            return ""
-        text = None if outcome is NOT_DONE else attempt.format.encode(outcome)
-        result = text or ""
-        digits = None if outcome is NOT_DONE else _result_bytes(result).hex()
-        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", from_hex(digits)])
+            return MISSING
+        result = MISSING if outcome is NOT_DONE else encode(outcome, attempt.is_json)
+        result_sql = "NULL, NULL" if outcome is NOT_DONE else _result_sql(result)
+        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", result_sql, attempt.scope_sql])
         fields = attempt.log_fields
         ends = self._invocation.ends
         try:
@@ -148,9 +148,12 @@ class Calls:
                 self._invocation.log("warn", NOT_STORED, {**fields, "has_acted": outcome is not NOT_DONE, "reason": _reason_of(error)})
             return result
         attempt.outcome = NOTHING_TO_RECORD
-        if outcome is not NOT_DONE and answer["result"] != text:
-            self._invocation.log("warn", DIFFERENT_RESULT if answer["result"] else attempt.format.warning, fields)
-        return answer["result"]
+        if outcome is NOT_DONE:
+            return MISSING
+        stored = CallResult(answer["kind"], answer["result"])
+        if stored == MISSING or stored.text != result.text:
+            self._invocation.log("warn", UNFIT_RESULT if stored == MISSING else DIFFERENT_RESULT, fields)
+        return stored
 
     async def find_attempt(self, attempt: CallAttempt) -> str | None:
         """Returns the call's stored attempt, or None if the query fails."""
@@ -223,11 +226,10 @@ class Calls:
         return answer
 
 
-def _result_bytes(result: str) -> bytes:
-    data = result.encode(errors="surrogatepass")
-    if len(data) <= UNMARKED_BYTES_MAX:
-        return data
-    return b"\xff" + data if len(data) <= RESULT_BYTES_MAX else b""
+def _result_sql(result: CallResult) -> str:
+    """Returns the arguments `result` and `kind` of end_call."""
+    data = result.text.encode()
+    return f"{from_hex(data.hex())}, '{result.kind}'" if len(data) <= RESULT_BYTES_MAX else _result_sql(MISSING)
 
 
 def _is_running(work: Any) -> bool:

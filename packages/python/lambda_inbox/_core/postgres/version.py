@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 29
+SCHEMA_VERSION_MIN = 30
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "watch_locks(boolean)"
+NEWEST_FUNCTION = "publish_again(uuid, text, text, jsonb)"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
