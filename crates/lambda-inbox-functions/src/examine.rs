@@ -4,6 +4,7 @@
 
 use crate::connect::NoConnection;
 use crate::error::{FunctionError, query_with_deadline};
+use crate::route::reaches;
 use crate::settings::FunctionSettings;
 use lambda_inbox_connect::table;
 use lambda_inbox_connect::{ConnectError, Connector, is_behind_pooler};
@@ -68,7 +69,8 @@ pub(crate) async fn examine(command: Examine, until: Instant) -> Result<Facts, F
     let (mut connection, mut way) = connect_allowing_pooler(until).await?;
     let work = async {
         way.is_encrypted = is_encrypted(&mut connection).await?;
-        way.reaches_sqs = Some(reaches_sqs().await);
+        let region = std::env::var(table::AWS_REGION.name).unwrap_or_default();
+        way.reaches_sqs = Some(reaches("sqs", &region).await);
         let retention = &settings.retention;
         let schema = &settings.schema;
         inspect::examine(
@@ -110,30 +112,6 @@ async fn connect_allowing_pooler(
     }
     Ok((connection, way))
 }
-
-/// Returns whether a TCP connection to SQS can be opened. This needs a timeout, because in a
-/// private network without a VPC endpoint for SQS, the attempt hangs instead of being refused.
-async fn reaches_sqs() -> bool {
-    use lambda_inbox_connect::aws::{domain, endpoint_from_env};
-    let region = std::env::var(table::AWS_REGION.name).unwrap_or_default();
-    let endpoint = endpoint_from_env(lambda_inbox::sqs::SERVICE);
-    let endpoint = endpoint.unwrap_or_else(|| format!("https://sqs.{region}.{}", domain(&region)));
-    let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
-    let host = rest.split('/').next().unwrap_or_default();
-    let port = if scheme == "http" { 80 } else { 443 };
-    let address = match host.contains(':') {
-        true => host.to_owned(),
-        false => format!("{host}:{port}"),
-    };
-    let connecting = tokio::net::TcpStream::connect(address);
-    matches!(
-        tokio::time::timeout(SQS_CONNECT_TIMEOUT, connecting).await,
-        Ok(Ok(_))
-    )
-}
-
-/// The timeout for connecting to SQS. It can be short, because the endpoint is in the same region.
-const SQS_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 async fn is_encrypted(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let sql = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()";

@@ -93,6 +93,8 @@ type OwnMigration = Box<dyn for<'c> FnOnce(&'c mut PgConnection) -> OwnTables<'c
 /// On Citus, if `citus_two_phase.sql` still needs to be run, the function logs a warning and
 /// returns it in the `warning` field.
 ///
+/// The function fails if its network has no route to a destination in `LAMBDA_INBOX_PUBLISH_TO`.
+///
 /// Concurrent invocations are safe, because they wait for each other.
 ///
 /// # Errors
@@ -195,6 +197,8 @@ async fn run_migration(
         None => settings.layout,
     };
     let work = async {
+        #[cfg(feature = "sqs")]
+        crate::route::check_routes(&settings.publish_to).await?;
         let mut connection = connect_with_retries(until).await?;
         let answer = create_tables_and_roles(&mut connection, &settings, layout, until).await?;
         own_migration(&mut connection)

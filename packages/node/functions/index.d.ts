@@ -51,7 +51,7 @@ export interface OutboxAnswer {
 export interface MigrateOptions {
   /** Your own SQL script, which runs after the inbox's migrations. Errors include the line number. Defaults to none. */
   sql?: string | undefined;
-  /** Whether to run SQL from the event. Defaults to true, so anyone who can invoke the function can run SQL as the tables' owner. */
+  /** Whether to run any SQL in the event, which lets anyone who can invoke the function act as the tables' owner. Defaults to false. */
   sqlFromEvent?: boolean | undefined;
 }
 
@@ -83,7 +83,9 @@ export function pruneHandler(options?: PruneOptions): Handler<Partial<PruneAnswe
  * ignores Delete requests. For any other event, it returns the result or throws. It connects in the same way as `pruneHandler`.
  *
  * Your `sql` script runs in one transaction on every invocation, so make it repeatable, for example with `CREATE TABLE IF NOT EXISTS`. A
- * script in the event (`ResourceProperties.Sql` or `{"sql": "..."}`) runs last, and is rejected if `sqlFromEvent` is false. Scripts wait up
- * to 10 seconds for a lock, unless they set `lock_timeout`.
+ * script in the event (`ResourceProperties.Sql` or `{"sql": "..."}`) runs last. It is rejected unless `sqlFromEvent` is true or
+ * LAMBDA_INBOX_SQL_SHA256 is its hash. Scripts wait up to 10 seconds for a lock, unless they set `lock_timeout`.
+ *
+ * The handler fails if its network has no route to a destination in LAMBDA_INBOX_PUBLISH_TO.
  */
 export function migrateHandler(options?: MigrateOptions): Handler<MigrateAnswer | undefined>;

@@ -2,6 +2,7 @@
 
 // The handler that creates and upgrades the tables, as a CloudFormation custom resource or for a plain invocation.
 
+const { crypto } = require('../core/ground/builtin');
 const { jsonLog } = require('../core/ground/log');
 const { runMigrations } = require('../migrate/run');
 const { variable } = require('../core/settings');
@@ -10,7 +11,8 @@ const { connected, workUntil } = require('./connection');
 const { answer, isCustomResource } = require('./custom-resource');
 const { checkOwnScript, runOwnScript } = require('./own-script');
 const { grantConsumer, rolesOf } = require('./roles');
-const { checkOptions, warnOfOthers } = require('./settings');
+const { checkRoutes } = require('./route');
+const { checkOptions, destinationsOf, warnOfOthers } = require('./settings');
 
 /** @import { MigrateOptions } from './index.js' */
 
@@ -61,9 +63,9 @@ async function serve(options, { RequestType, ResourceProperties }, until) {
 /** @type {(options: MigrateOptions, sqlOfEvent: unknown, until: number) => Promise<import('./index.js').MigrateAnswer>} */
 async function migrate(options, sqlOfEvent, until) {
   checkOptions('migrateHandler', options, ['sql', 'sqlFromEvent']);
-  const { sqlFromEvent = true } = options;
+  const { sqlFromEvent = false } = options;
   if (typeof sqlFromEvent !== 'boolean') throw new TypeError('sqlFromEvent must be true or false');
-  if (sqlOfEvent && !sqlFromEvent) {
+  if (sqlOfEvent && !sqlFromEvent && !isDeployed(sqlOfEvent)) {
     throw new Error(
       'nothing was migrated, because this function runs no SQL from an event; move the script to the sql option, or set sqlFromEvent: true',
     );
@@ -73,6 +75,7 @@ async function migrate(options, sqlOfEvent, until) {
   scripts.forEach(checkOwnScript);
   const [schema, roles] = [schemaName(), rolesOf(variable('CONSUMER_ROLES'))];
   warnOfOthers();
+  await checkRoutes(destinationsOf(variable('PUBLISH_TO') ?? '', 'LAMBDA_INBOX_PUBLISH_TO'));
   return connected(until, async (run) => {
     const migrated = await runMigrations(run);
     const { before, after } = migrated;
@@ -86,6 +89,14 @@ async function migrate(options, sqlOfEvent, until) {
     // `inboxctl migrate --function` reads the same fields as from Rust's function.
     return { schema, before, after, layout: 'keyed', partitions_created: [], roles, ...(warning ? { warning } : {}) };
   });
+}
+
+/**
+ * Terraform passes its script in the event, and the script's hash in a variable, which an invoker cannot change.
+ * @param {unknown} script
+ */
+function isDeployed(script) {
+  return crypto.createHash('sha256').update(String(script)).digest('hex') === variable('SQL_SHA256');
 }
 
 module.exports = { migrateHandler };

@@ -101,7 +101,7 @@ function checkOptions(form, options, known) {
 
 /** Names the variables that neither handler reads. A deployment may give both the same ones. */
 function warnOfOthers() {
-  warnOfVariables([...VARIABLES, ...Object.values(OF_PRUNE), 'SCHEMA', 'CONSUMER_ROLES'], jsonLog());
+  warnOfVariables([...VARIABLES, ...Object.values(OF_PRUNE), 'SCHEMA', 'CONSUMER_ROLES', 'SQL_SHA256'], jsonLog());
 }
 
-module.exports = { checkOptions, pruneSettings, warnOfOthers };
+module.exports = { checkOptions, destinationsOf, pruneSettings, warnOfOthers };

@@ -2,7 +2,7 @@
 
 // Sends what the consumers have left in the outbox, for the destinations that this function may send to.
 
-const { ENTRIES_MAX, loadSns, loadSqs } = require('../core/ground/aws');
+const { ENTRIES_MAX, clientOf } = require('../core/ground/aws');
 const { jsonLog } = require('../core/ground/log');
 const { sendRows } = require('../core/outbox/relay');
 const { first } = require('../core/ground/sql');
@@ -47,23 +47,11 @@ async function sendUnsent(run, destinations, until) {
 /** @type {(run: Run, address: Address, ids: string[], ms: number) => Promise<Answer[]>} */
 async function sendPage(run, address, ids, ms) {
   const until = Date.now() + ms;
-  const sender = { clients: { [address.service]: await clientFor(address) }, log: jsonLog() };
+  const sender = { clients: { [address.service]: await clientOf(address) }, log: jsonLog() };
   await run('BEGIN ISOLATION LEVEL READ COMMITTED');
   const { answers } = await sendRows(sender, async (sql) => first(await run(sql)), { ids, transactions: [] }, until - ms / 10, until);
   await run('COMMIT');
   return answers;
-}
-
-/** @type {Record<string, unknown>} */
-const clients = {};
-
-/** @type {(address: Address) => Promise<unknown>} */
-async function clientFor({ service, region }) {
-  const name = service.toUpperCase();
-  const sdk = await (service === 'sqs' ? loadSqs() : loadSns()).catch(() => {
-    throw new Error(`LAMBDA_INBOX_PUBLISH_TO requires the AWS SDK: run \`npm install @aws-sdk/client-${service}\``);
-  });
-  return (clients[`${service} ${region}`] ??= new sdk[`${name}Client`]({ region }));
 }
 
 module.exports = { sendUnsent };

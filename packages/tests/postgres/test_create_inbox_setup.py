@@ -70,8 +70,17 @@ class Setup(SideBySide):
             self.assertEqual([it for it in other.warnings() if "outcome" not in it], [])
 
     @for_each
+    def test_the_variable_alone_sends_the_outbox_to_queues_and_topics(self, function):
+        queue, subscriber = emulator.Queue(), emulator.Queue()
+        topic = emulator.topic(subscriber, is_raw=True)
+        other = self.start(function, LAMBDA_INBOX_SEND_OUTBOX="on", **emulator.variables())
+        self.assert_back(other, [message("publishes", to=arn, text="hello") for arn in (queue.arn, topic)], [], still_clock=True)
+        self.assertEqual([it["body"] for it in queue.drain() + subscriber.drain()], ["hello", "hello"], other.logged())
+        self.assertEqual(other.warnings(), [])
+
+    @for_each
     def test_variables_without_effect_are_named_in_one_warning(self, function):
-        values = {"FAILURE_LOGG": "on", "DB_HOST": "private-text", "LAYOUT": "time-ordered", "RETRY_PAUSE_MAX_S": "60", "SEND_OUTBOX": "on"}
+        values = {"FAILURE_LOGG": "on", "DB_HOST": "private-text", "LAYOUT": "time-ordered", "RETRY_PAUSE_MAX_S": "60"}
         variables = {f"LAMBDA_INBOX_{name}": value for name, value in values.items()}
         other = self.start(function, **variables)
         for consumer in "payments", "receipts":

@@ -1,5 +1,6 @@
 """The handlers that migrate and prune, and the command `prune`, in Node and in Python."""
 
+import hashlib
 import json
 import os
 import subprocess
@@ -83,6 +84,8 @@ class Functions:
         raise AssertionError(f"the process has ended: {self.log}")
 
     def migrate(self, event=None, **more):
+        """Most tests pass their script in the event, so they allow that unless `options` says otherwise."""
+        more["options"] = {"sql_from_event": True} | more.get("options", {})
         return self.invoke("migrate", event, **{"SCHEMA": self.schema} | more)
 
     def prune(self, event=None, **more):
@@ -163,7 +166,7 @@ class Functions:
             ("CREATE TABLE\r\ncrate (); COMMIT", 'relation "crate" already exists'),
             ("DO $$ BEGIN PERFORM 1;\r\nPERFORM 1 / 0; END $$ -- end", "division by zero"),
         ]:
-            error = self.invoke("migrate", {"sql": start + rest})
+            error = self.invoke("migrate", {}, {"sql": start + rest})
             self.assertEqual(error, f"the inbox's tables are ready, but line 4 of your own SQL failed: {message}")
             self.assertFalse(self.has_table("crate"))
 
@@ -171,8 +174,27 @@ class Functions:
         counter = f"counter_{uuid.uuid4().hex}"
         self.execute(f"CREATE SEQUENCE {counter}")
         script = f"SET LOCAL statement_timeout = '50ms'; SELECT pg_sleep(1); SELECT nextval('{counter}')"
-        self.assertIn("statement timeout", self.invoke("migrate", {"sql": script}))
+        self.assertIn("statement timeout", self.invoke("migrate", {}, {"sql": script}))
         self.assertEqual(self.database.connection.execute(f"SELECT is_called FROM {counter}").fetchone(), (False,))
+
+    def test_by_default_an_event_runs_only_the_script_whose_hash_is_deployed(self):
+        script = f"CREATE TABLE \"{self.schema}\".menu AS SELECT 'café'"
+        deployed = {"SCHEMA": self.schema, "SQL_SHA256": hashlib.sha256(script.encode()).hexdigest()}
+        for sql, variables in (script, {"SCHEMA": self.schema}), (f"{script}; SELECT", deployed):
+            self.assertIn("runs no SQL from an event", self.invoke("migrate", {"sql": sql}, **variables))
+        self.assertEqual(self.invoke("migrate", {"sql": script}, **deployed)["before"], 0)
+        self.assertTrue(self.has_table(f'"{self.schema}".menu'))
+        self.assertNotIn("WARN", self.log)
+
+    def test_the_migration_fails_without_a_route_to_a_destination_of_the_outbox(self):
+        queue = emulator.Queue()
+        topic = emulator.topic(queue, is_raw=True)
+        without_sns = emulator.variables() | {"AWS_ENDPOINT_URL_SNS": "http://127.0.0.1:1"}
+        # Other tests must not get the client that this one leaves in the process.
+        elsewhere = topic.replace(emulator.REGION, "ap-south-1")
+        self.assertIn(f"no route to {elsewhere}", self.migrate(environment=without_sns, PUBLISH_TO=f"{queue.arn},{elsewhere}"))
+        # An error from the service proves the route too.
+        self.assertEqual(self.migrate(environment=emulator.variables(), PUBLISH_TO=f"{queue.arn}-missing,{topic}")["before"], 0)
 
     def test_sql_in_an_event_can_be_refused(self):
         server, options = self.cloud_formation(), {"sql_from_event": False}

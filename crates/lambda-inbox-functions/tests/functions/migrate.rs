@@ -25,6 +25,31 @@ async fn a_plain_invocation_answers_with_the_versions_before_and_after() {
     );
 }
 
+#[tokio::test]
+async fn it_fails_without_a_route_to_a_destination_of_the_outbox() {
+    let world = World::empty().await;
+    let sqs = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let queue = "arn:aws:sqs:eu-central-1:111122223333:receipts";
+    let topic = "arn:aws:sns:eu-central-1:111122223333:news";
+    let migrate = async |destinations: String| {
+        let function = world
+            .migrate_function()
+            .env("LAMBDA_INBOX_PUBLISH_TO", destinations)
+            .env("AWS_ENDPOINT_URL_SNS", "http://127.0.0.1:1")
+            .env(
+                "AWS_ENDPOINT_URL_SQS",
+                format!("http://{}", sqs.local_addr().unwrap()),
+            );
+        function.start().await.unwrap().invoke(&json!({})).await
+    };
+    let refusal = error(migrate(format!("{queue},{topic}")).await);
+    assert!(
+        refusal.contains(&format!("no route to {topic}")),
+        "{refusal}"
+    );
+    assert_eq!(answer(migrate(queue.to_owned()).await)["before"], 0);
+}
+
 /// Lambda takes a line without a time for INFO, whatever level it has.
 #[tokio::test]
 async fn every_line_of_the_log_has_its_time_and_its_level() {

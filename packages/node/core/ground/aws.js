@@ -93,6 +93,21 @@ async function loadSns() {
   }
 }
 
+/** @type {Record<string, unknown>} */
+const clients = {};
+
+/**
+ * A client of our own. Lambda's runtime has the SDK.
+ * @type {(address: Address) => Promise<unknown>}
+ */
+async function clientOf({ service, region }) {
+  const name = service.toUpperCase();
+  const sdk = await (service === 'sqs' ? loadSqs() : loadSns()).catch(() => {
+    throw new Error(`sending to ${name} requires the AWS SDK: run \`npm install @aws-sdk/client-${service}\``);
+  });
+  return (clients[`${service} ${region}`] ??= new sdk[`${name}Client`]({ region }));
+}
+
 /** @param {string} service */
 function notFound(service) {
   return new Error(`lambda-inbox cannot load the AWS SDK: pass \`new ${service}()\` in place of \`new ${service}Client()\``);
@@ -122,4 +137,4 @@ function textOf(error) {
   return error?.$fault ? `${error.name}: ${text}` : text;
 }
 
-module.exports = { ENTRIES_MAX, call, deadline, loadSns, loadSqs, mapAFewAtOnce, textOf };
+module.exports = { ENTRIES_MAX, call, clientOf, deadline, mapAFewAtOnce, textOf };

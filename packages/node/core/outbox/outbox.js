@@ -21,14 +21,16 @@ class Outbox {
   #clients;
   #log;
   #isTraced;
+  #createsClients;
 
-  /** @param {{ sqs?: SqsClient, sns?: SnsClient, log: Log, isTraced?: boolean }} options */
-  constructor({ sqs, sns, log, isTraced }) {
+  /** @param {{ sqs?: SqsClient, sns?: SnsClient, log: Log, isTraced?: boolean, createsClients?: boolean }} options */
+  constructor({ sqs, sns, log, isTraced, createsClients }) {
     checkClient(sqs, 'sqs');
     checkClient(sns, 'sns');
-    this.#clients = { sqs, sns };
+    this.#clients = /** @type {{ sqs?: unknown, sns?: unknown }} */ ({ sqs, sns });
     this.#log = log;
     this.#isTraced = isTraced;
+    this.#createsClients = createsClients;
   }
 
   /**
@@ -69,6 +71,9 @@ class Outbox {
     const sendable = [];
     for (const published of this.#published.splice(0)) {
       const { arn, service, region } = published.address;
+      if (this.#createsClients && region === process.env.AWS_REGION) {
+        this.#clients[service] ??= await require('../ground/aws').clientOf(published.address);
+      }
       if ((await /** @type {any} */ (this.#clients[service])?.config.region()) === region) {
         sendable.push(published);
       } else if (!this.#hasWarned) {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import time
 from collections.abc import Callable
 from typing import Any
@@ -15,7 +16,8 @@ from ._connection import connected, work_until
 from ._custom_resource import answer, is_custom_resource
 from ._own_script import check_own_script, run_own_script
 from ._roles import grant_consumer, roles_of
-from ._settings import warn_of_others
+from ._route import check_routes
+from ._settings import destinations_of, warn_of_others
 
 # If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
 # If it could not hand its objects over, it stays itself.
@@ -27,17 +29,18 @@ ACT_AS_FIRST_USER = """SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN
     WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin"""
 
 
-def migrate_handler(*, sql: str | None = None, sql_from_event: bool = True) -> Callable[[Any, Any], dict[str, Any] | None]:
+def migrate_handler(*, sql: str | None = None, sql_from_event: bool = False) -> Callable[[Any, Any], dict[str, Any] | None]:
     """Creates a Lambda handler that creates or upgrades the inbox's tables, and grants privileges to LAMBDA_INBOX_CONSUMER_ROLES.
 
     As a custom resource, it reports the result to CloudFormation and ignores Delete requests. For any other event, it raises or returns
     `schema`, `before`, `after` and `roles`. On Citus, the result has a `warning` if citus_two_phase.sql has not been run.
+    It fails if its network has no route to a destination in LAMBDA_INBOX_PUBLISH_TO.
 
     Args:
         sql: Your own script, which runs after the migration in a single transaction. It runs on every invocation, so make it repeatable.
             It waits up to 10 seconds for a lock, unless it sets `lock_timeout`.
-        sql_from_event: Whether to also run a script from the event (`ResourceProperties.Sql` or `{"sql": ...}`). Defaults to True, so
-            anyone who can invoke the function can run SQL as the tables' owner. Set it to False unless you need this.
+        sql_from_event: Whether to also run any script in the event (`ResourceProperties.Sql` or `{"sql": ...}`), which lets anyone who
+            can invoke the function act as the tables' owner. By default, such a script runs only if LAMBDA_INBOX_SQL_SHA256 is its hash.
     """
 
     # The handler reads the variables, because a function that fails to load cannot answer CloudFormation.
@@ -72,7 +75,7 @@ def _serve(sql: str | None, sql_from_event: bool, request: dict[str, Any], until
 def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until: float) -> dict[str, Any]:
     if not isinstance(sql_from_event, bool):
         raise TypeError("sql_from_event must be True or False")
-    if script_of_event and not sql_from_event:
+    if script_of_event and not sql_from_event and not _is_deployed(script_of_event):
         raise RuntimeError(
             "nothing was migrated, because this function runs no SQL from an event; move the script to the sql option, or set sql_from_event=True"
         )
@@ -83,6 +86,7 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
         check_own_script(script or "")
     schema, roles = schema_name(), roles_of(_variable("CONSUMER_ROLES"))
     warn_of_others()
+    check_routes(destinations_of(_variable("PUBLISH_TO"), "LAMBDA_INBOX_PUBLISH_TO"))
 
     def work(run: Run) -> dict[str, Any]:
         versions, warning = _run_migrations(run)
@@ -105,6 +109,11 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
         return {**done, "warning": warning} if warning else done
 
     return connected(until, work)
+
+
+def _is_deployed(script: object) -> bool:
+    """Terraform passes its script in the event, and the script's hash in a variable, which an invoker cannot change."""
+    return hashlib.sha256(str(script).encode()).hexdigest() == _variable("SQL_SHA256")
 
 
 def _field(fields: Any, name: str) -> Any:

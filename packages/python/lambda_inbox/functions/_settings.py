@@ -66,13 +66,13 @@ def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | No
         ),
         read("failure_retention", seconds_of, default="30d"),
         read("outbox_retention", seconds_of, default="7d"),
-        read("publish_to", _destinations_of, default=""),
+        read("publish_to", destinations_of, default=""),
     )
 
 
 def warn_of_others() -> None:
     """Names the variables that neither handler reads. A deployment may give both the same ones."""
-    warn_of_variables([*VARIABLES, *OF_PRUNE.values(), "SCHEMA", "CONSUMER_ROLES"], json_log)
+    warn_of_variables([*VARIABLES, *OF_PRUNE.values(), "SCHEMA", "CONSUMER_ROLES", "SQL_SHA256"], json_log)
 
 
 def _list_of(value: object, name: str) -> list[str]:
@@ -90,7 +90,7 @@ def _consumers_of(value: object, name: str) -> list[str]:
     return consumers
 
 
-def _destinations_of(value: object, name: str) -> list[Address]:
+def destinations_of(value: object, name: str) -> list[Address]:
     addresses = [address_of(text) for text in _list_of(value, name)]
     if not all(address and "*" not in address.arn for address in addresses):
         raise ValueError(f"{name} must name each queue or topic by its ARN, without *")

@@ -37,10 +37,11 @@ def trace_header_for(record_header: str, batch_size: int) -> str:
 
 
 class Outbox:
-    def __init__(self, *, sqs: Any = None, sns: Any = None, log: Log, is_traced: bool = False) -> None:
+    def __init__(self, *, sqs: Any = None, sns: Any = None, log: Log, is_traced: bool = False, creates_clients: bool = False) -> None:
         self._clients = {"sqs": sqs, "sns": sns}
         self._log = log
         self._is_traced = is_traced
+        self._creates_clients = creates_clients
         self._published: deque[Published] = deque(maxlen=REMEMBERED_MAX)
         self._has_warned = False
         for service, client in self._clients.items():
@@ -81,6 +82,10 @@ class Outbox:
             while published := self._published.popleft():
                 address = published.address
                 client = self._clients[address.service]
+                if client is None and self._creates_clients and address.region == os.environ.get("AWS_REGION"):
+                    from ..ground.aws import client_of
+
+                    client = self._clients[address.service] = client_of(address.service, address.region)
                 if client is not None and client.meta.region_name == address.region:
                     sendable.append(published)
                 elif not self._has_warned:
