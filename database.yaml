@@ -1,7 +1,7 @@
 # A private RDS for PostgreSQL database and its VPC. They are a separate stack because they must outlive the consumers that use them.
 #
 # If you already have a database, you do not need this stack. To deploy or delete it, see lambda-inbox's docs/guide/first-deployment.md.
-# An account on AWS's free plan needs DatabaseClass=db.t3.micro and DatabaseBackupDays=1.
+# An account on AWS's free plan needs DatabaseClass=db.t3.micro, DatabaseBackupDays=1 and DatabaseMultiAz=false.
 #
 # If deletion fails because the VPC is in use, try again in 30 minutes. Lambda takes a while to release its network interfaces.
 AWSTemplateFormatVersion: "2010-09-09"
@@ -43,9 +43,10 @@ Parameters:
   DatabaseMultiAz:
     Type: String
     AllowedValues: ["true", "false"]
-    Default: "false"
+    Default: "true"
     Description: >-
       Whether to run the database and the Secrets Manager endpoint in a second Availability Zone as well. This doubles their cost.
+      Without a standby, a failed volume loses about five minutes of commits, whose messages SQS has already deleted.
   DatabaseProxy:
     Type: String
     AllowedValues: ["true", "false"]
@@ -73,7 +74,7 @@ Parameters:
     Type: String
     AllowedValues: ["true", "false"]
     Default: "false"
-    Description: Whether to add a VPC endpoint for SQS. The outbox and redrives need it. It costs about 15 dollars a month.
+    Description: Whether to add a VPC endpoint for SQS. The outbox and retry backoff need it. It costs about 15 dollars a month.
   InternetAccess:
     Type: String
     AllowedValues: ["true", "false"]
@@ -178,7 +179,18 @@ Resources:
       BackupRetentionPeriod: !Ref DatabaseBackupDays
       CopyTagsToSnapshot: true
       AutoMinorVersionUpgrade: true
-      EnableCloudwatchLogsExports: [postgresql]
+      # The log is not exported to CloudWatch, where RDS would create a log group that never expires.
+      DBParameterGroupName: !Ref DatabaseParameters
+  DatabaseParameters:
+    Type: AWS::RDS::DBParameterGroup
+    Properties:
+      Description: Keeps message bodies out of the log
+      Family: !Join ["", [postgres, !Select [0, !Split [".", !Ref DatabaseVersion]]]]
+      Parameters:
+        # A failed statement, or the row that an error quotes, can contain a message's body.
+        log_min_error_statement: panic
+        log_error_verbosity: terse
+        rds.log_retention_period: "10080" # 7 days, the maximum
   DatabaseSubnets:
     Type: AWS::RDS::DBSubnetGroup
     Properties:

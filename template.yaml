@@ -21,8 +21,8 @@
 # - Run `make generate` after you change an alarm, a permission or a default.
 # - For X-Ray, add Tracing: Active to Globals, and AWSXRayDaemonWriteAccess to each role.
 # - Add any PermissionsBoundary to each role and each ScheduleV2.
-# - For your own KMS key, replace the queues' SqsManagedSseEnabled with KmsMasterKeyId. ConsumerRole and OperateRole need kms:Decrypt on
-#   the key of any source. For a queue, these roles and the producers also need kms:GenerateDataKey.
+# - For your own KMS key, replace the queues' SqsManagedSseEnabled with KmsMasterKeyId. ConsumerRole needs kms:Decrypt on the key of
+#   any source. For a queue, the producers and whoever redrives messages also need kms:GenerateDataKey.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: A Lambda consumer that writes each message to Postgres exactly once
@@ -44,7 +44,7 @@ Metadata:
         Parameters: [ReachesSqs, PoisonRetrySeconds, PublishTo, AlarmTopicArn]
 
 Parameters:
-  # A queue in another account must be in this Region, and its policy must allow ConsumerRole and OperateRole. Other sources take options
+  # A queue in another account must be in this Region, and its policy must allow ConsumerRole. Other sources take options
   # after their address, such as ",retention=7d". See "Another source" in docs/reference/deployment.md.
   SourceQueue:
     Type: String
@@ -80,11 +80,13 @@ Parameters:
       must be 10, 30, 60, 120, 300, 900 or 1800 seconds, because the template has a visibility timeout only for these values
   BatchSize:
     Type: Number
-    MinValue: 1
+    MinValue: 0
     MaxValue: 10000
-    Default: 10
-    Description: The maximum number of messages per invocation. A FIFO queue allows up to 10, unless you set ProvisionedPollers.
-    ConstraintDescription: must be from 1 to 10000
+    Default: 0
+    Description: >-
+      The maximum number of messages per invocation. The default, 0, means 10, or 1 on a FIFO queue, where a failing message would take
+      the rest of its group's batch to the dead-letter queue. A FIFO queue allows up to 10, unless you set ProvisionedPollers.
+    ConstraintDescription: must be from 1 to 10000, or 0 for the default
   MaximumConcurrency:
     Type: Number
     MinValue: 2
@@ -200,7 +202,7 @@ Parameters:
     Default: "false"
     Description: >-
       Whether the functions can reach SQS from their network. If they can, a Rust consumer uses retry backoff, so its messages survive
-      an outage of half a day. If they cannot, the outbox is never sent and the stack cannot redrive messages.
+      an outage of half a day. If they cannot, the outbox is never sent.
   PoisonRetrySeconds:
     Type: String
     AllowedPattern: ^(0|[1-9][0-9]{0,3})$
@@ -218,17 +220,21 @@ Parameters:
   AlarmTopicArn:
     Type: String
     Default: ""
-    AllowedPattern: ^(arn:aws[a-z-]*:sns:[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9_-]+)?$
-    Description: The SNS topic that the alarms notify. Without a topic, alarms are only visible in CloudWatch.
-    ConstraintDescription: must be the ARN of an SNS topic
+    AllowedPattern: ^(arn:aws[a-z-]*:sns:[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9_-]+|none)?$
+    Description: The SNS topic that the alarms notify, or none to deploy without notifications.
+    ConstraintDescription: must be the ARN of an SNS topic, or none
 
 Rules:
+  AlarmsNeedAChoice:
+    Assertions:
+      - Assert: !Not [!Equals [!Ref AlarmTopicArn, ""]]
+        AssertDescription: Set AlarmTopicArn to the ARN of an SNS topic, or to none to deploy without alarm notifications.
   FifoHasSmallBatches:
     RuleCondition: !And [!Equals [!Ref SourceQueue, fifo], !Equals [!Ref ProvisionedPollers, "0"]]
     Assertions:
       - Assert:
           # Fn::Contains has no short form.
-          Fn::Contains: [["1", "2", "3", "4", "5", "6", "7", "8", "9", "10"], !Ref BatchSize]
+          Fn::Contains: [["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10"], !Ref BatchSize]
         AssertDescription: >-
           A FIFO queue delivers 10 messages at most per batch. Set BatchSize to a value from 1 to 10, or set ProvisionedPollers.
   # A key must outlive its message. These two rules list the values, because rules cannot compare numbers.
@@ -338,7 +344,11 @@ Conditions:
   WatchesDeadLetters: !And [!Condition WatchesQueue, !Condition HasDeadLetters]
   LacksQueueAlarms: !And [!Condition IsSqs, !Not [!Condition WatchesQueue]]
   IsProvisioned: !Not [!Equals [!Ref ProvisionedPollers, 0]]
+  HasBatchSize: !Not [!Equals [!Ref BatchSize, 0]]
+  # A queue's name contains a dot only in the suffix ".fifo".
+  ReadsFifo: !Or [!Condition IsFifo, !Not [!Equals [!Select [0, !Split [".fifo", !Ref SourceQueue]], !Ref SourceQueue]]]
   HasSmallBatches: !Or [!Equals [!Ref BatchSize, 1], !Equals [!Ref BatchSize, 2], !Equals [!Ref BatchSize, 3], !Equals [!Ref BatchSize, 4], !Equals [!Ref BatchSize, 5], !Equals [!Ref BatchSize, 6], !Equals [!Ref BatchSize, 7], !Equals [!Ref BatchSize, 8], !Equals [!Ref BatchSize, 9], !Equals [!Ref BatchSize, 10]]
+  NeedsWindow: !And [!Condition HasBatchSize, !Not [!Condition HasSmallBatches]]
   HasUrl: !Not [!Equals [!Ref DatabaseUrl, ""]]
   OnRds: !Not [!Condition HasUrl]
   OwnerByIam: !And [!Condition OnRds, !Equals [!Select [2, !Split [":", !Sub "${OwnerSecretArn}::"]], rds-db]]
@@ -350,7 +360,7 @@ Conditions:
   CallsItsQueue: !And [!Condition CallsSqs, !Condition IsSqs]
   RetriesPoison: !And [!Condition CallsItsQueue, !Not [!Equals [!Ref PoisonRetrySeconds, "0"]]]
   Publishes: !Not [!Equals [!Ref PublishTo, ""]]
-  HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
+  HasAlarmTopic: !Not [!Or [!Equals [!Ref AlarmTopicArn, none], !Equals [!Ref AlarmTopicArn, ""]]]
 
   # Streams and brokers. Each !Select chain reads one option of SourceQueue: it appends ",name=" and a default, and selects the text between
   # the first ",name=" and the next comma. For example, Topic is "orders" for "ARN,topic=orders,retention=7d", and otherwise "".
@@ -435,6 +445,21 @@ Resources:
       MessageRetentionPeriod: !If [HasShortDlqRetention, 864000, 1209600] # 10 or 14 days
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
+  # The console's redrive gives each message a new ID, which is this consumer's key, so a committed message would be processed again.
+  # `inboxctl redrive` keeps the key. A queue has only one policy, so add your own statements here.
+  DeadLetterQueuePolicy:
+    Type: AWS::SQS::QueuePolicy
+    Condition: MakesQueue
+    Properties:
+      Queues: [!If [IsFifo, !Ref FifoDeadLetterQueue, !Ref DeadLetterQueue]]
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Sid: UseInboxctlRedrive
+            Effect: Deny
+            Principal: "*"
+            Action: sqs:StartMessageMoveTask
+            Resource: !If [IsFifo, !GetAtt FifoDeadLetterQueue.Arn, !GetAtt DeadLetterQueue.Arn]
 
   # The consumer, and the event source mapping that invokes it with messages from SQS.
 
@@ -494,9 +519,9 @@ Resources:
     Properties:
       FunctionName: !Ref ConsumerFunction
       EventSourceArn: &QueueArn !If [IsFifo, !GetAtt FifoQueue.Arn, !If [IsStandard, !GetAtt Queue.Arn, !Select [0, !Split [",", !Ref SourceQueue]]]]
-      BatchSize: !Ref BatchSize
+      BatchSize: !If [HasBatchSize, !Ref BatchSize, !If [ReadsFifo, 1, 10]]
       # Lambda requires a batching window if BatchSize exceeds 10.
-      MaximumBatchingWindowInSeconds: !If [HasSmallBatches, !Ref AWS::NoValue, 1]
+      MaximumBatchingWindowInSeconds: !If [NeedsWindow, 1, !Ref AWS::NoValue]
       # Keep this together with LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, or Lambda deletes the failed messages.
       FunctionResponseTypes: [ReportBatchItemFailures]
       # Lambda does not allow MaximumConcurrency in provisioned mode.
@@ -587,6 +612,8 @@ Resources:
           LAMBDA_INBOX_DB_USER: !If [OwnerByIam, !Select [1, !Split ["/", !Sub "${OwnerSecretArn}/"]], !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_AUTH: !If [OwnerByIam, iam, !Ref AWS::NoValue]
           LAMBDA_INBOX_CONSUMER_ROLES: !If [OnRds, !Sub "${InboxSchema}_consumer", !Ref AWS::NoValue]
+          # Fails the deployment if the network has no route to these destinations.
+          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
           LAMBDA_INBOX_PRUNE_ROLE: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
           # A consumer cannot set session timeouts through a proxy, so the migration sets them on its database role.
           LAMBDA_INBOX_CONSUMER_POOLED: !If [HasProxy, !Sub "${FunctionTimeout}s", "off"]
@@ -613,6 +640,7 @@ Resources:
       Database: [!Ref Database, !Ref InboxSchema]
       # Reruns the migration if the timeouts of the consumer's database role must change.
       Pooled: !If [HasProxy, !Ref FunctionTimeout, "off"]
+      PublishTo: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
 
   # The operate function runs inboxctl's commands inside the VPC. If ReachesSqs is true, it also sends the outbox every minute.
 
@@ -694,7 +722,7 @@ Resources:
           - !If [HasNetworkOption, { Type: VPC_SUBNET, URI: !Join [":", [subnet, !Select [1, *BrokerNetwork]]] }, !Ref AWS::NoValue]
           - !If [HasNetworkOption, { Type: VPC_SECURITY_GROUP, URI: !Join [":", [security_group, !Select [2, *BrokerNetwork]]] }, !Ref AWS::NoValue]
         - !Ref AWS::NoValue
-      BatchSize: !Ref BatchSize
+      BatchSize: !If [HasBatchSize, !Ref BatchSize, 10]
       # LATEST can skip records while the mapping is created or updated.
       StartingPosition: !If [IsMq, !Ref AWS::NoValue, !If [HasStartTime, AT_TIMESTAMP, TRIM_HORIZON]]
       StartingPositionTimestamp: !If [HasStartTime, *StartTime, !Ref AWS::NoValue]
@@ -1044,27 +1072,6 @@ Resources:
               - Effect: Allow
                 Action: [logs:CreateLogStream, logs:PutLogEvents]
                 Resource: !GetAtt OperateLogs.Arn
-        - !If
-          - CallsItsQueue
-          - PolicyName: queues
-            PolicyDocument:
-              Version: "2012-10-17"
-              Statement:
-                - !If
-                  - HasDeadLetters
-                  - Effect: Allow
-                    Action:
-                      - sqs:ReceiveMessage
-                      - sqs:DeleteMessage
-                      - sqs:ChangeMessageVisibility
-                      - sqs:GetQueueAttributes
-                      - sqs:GetQueueUrl
-                    Resource: !If [IsFifo, !GetAtt FifoDeadLetterQueue.Arn, !If [IsStandard, !GetAtt DeadLetterQueue.Arn, !Select [1, !Split [",", !Sub "${SourceQueue},"]]]]
-                  - !Ref AWS::NoValue
-                - Effect: Allow
-                  Action: [sqs:SendMessage, sqs:GetQueueUrl]
-                  Resource: *QueueArn
-          - !Ref AWS::NoValue
         - !If [Publishes, *OutboxPolicy, !Ref AWS::NoValue]
         - !If
           - OnRds
@@ -1732,7 +1739,7 @@ Outputs:
     Description: The function that creates and upgrades the tables. You can also invoke it manually.
     Value: !Ref MigrateFunction
   OperateFunctionName:
-    Description: The function that runs inboxctl commands. With ReachesSqs, it also sends the outbox and redrives messages.
+    Description: The function that runs inboxctl commands. With ReachesSqs, it also sends the outbox.
     Value: !Ref OperateFunction
   SchemaVersion:
     Description: The schema version of the inbox tables

@@ -20,11 +20,18 @@ Parameters:
     Type: String
     Default: none
     AllowedValues: [none, arm64, x86_64]
+  PublishTo:
+    Type: String
+    Default: ""
+    Description: If your handler publishes messages, a comma-separated list of the ARNs of those queues and topics
+    AllowedPattern: (arn:[^:]+:(sqs|sns):[^,* ]+(,arn:[^:]+:(sqs|sns):[^,* ]+)*)?
+    ConstraintDescription: must be ARNs of SQS queues and SNS topics, separated by commas without spaces
   AlarmTopicArn:
     Type: String
     Description: The SNS topic for alarms, or none to deploy without notifications
 
 Conditions:
+  Publishes: !Not [!Equals [!Ref PublishTo, ""]]
   HasOperate: !Not [!Equals [!Ref Operate, none]]
   OperateIsX86: !Equals [!Ref Operate, x86_64]
 
@@ -69,11 +76,15 @@ Resources:
     Properties:
       Handler: app.handler
       Timeout: 30
-      Policies: [!Ref DatabaseAccess]
+      Policies:
+        - !Ref DatabaseAccess
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
       Environment:
         Variables:
           LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the event's FunctionResponseTypes.
           LAMBDA_INBOX_FAILURE_LOG: "on" # Stores the handler's errors for 30 days.
+          LAMBDA_INBOX_SEND_OUTBOX: !If [Publishes, "on", !Ref AWS::NoValue] # Sends published messages after each batch.
+          PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue] # For your handler to read.
           LAMBDA_INBOX_PROBES: "on"
       Events:
         Messages:
@@ -93,6 +104,10 @@ Resources:
       Timeout: 300
       AutoPublishAlias: live
       Policies: [!Ref DatabaseAccess]
+      Environment:
+        Variables:
+          # Fails the deployment if the network has no route to these destinations.
+          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
 
   Tables:
     Type: Custom::LambdaInboxTables
@@ -104,7 +119,7 @@ Resources:
     Properties:
       ServiceToken: !GetAtt Migrate.Arn
       ServiceTimeout: 600
-      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName]
+      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName, !Ref PublishTo]
 
   Prune:
     Type: AWS::Serverless::Function
@@ -112,9 +127,12 @@ Resources:
     Properties:
       Handler: operations.prune
       Timeout: 300
-      Policies: [!Ref DatabaseAccess]
+      Policies:
+        - !Ref DatabaseAccess
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
       Environment:
         Variables:
+          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
           LAMBDA_INBOX_PRUNE_CONSUMERS: "orders" # Must match the consumer name in your handler.
           LAMBDA_INBOX_RETENTION: &KeyRetention 28d
           LAMBDA_INBOX_SOURCE_RETENTION: 18d # The combined retention of the queue and its DLQ.
@@ -125,6 +143,12 @@ Resources:
           Type: Schedule
           Properties:
             Schedule: rate(1 hour)
+        Relay: # Sends any published messages that the consumer has left in the outbox.
+          Type: Schedule
+          Properties:
+            Schedule: rate(1 minute)
+            State: !If [Publishes, ENABLED, DISABLED]
+            Input: '{"relay": {}}'
 
   OperateFunction:
     Type: AWS::Serverless::Function
@@ -144,13 +168,18 @@ Resources:
           LAMBDA_INBOX_RETENTION: *KeyRetention
       Policies:
         - !Ref DatabaseAccess
-        - Statement:
-            - Effect: Allow
-              Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility, sqs:GetQueueAttributes, sqs:GetQueueUrl]
-              Resource: !GetAtt OrdersDlq.Arn
-            - Effect: Allow
-              Action: [sqs:SendMessage, sqs:GetQueueUrl]
-              Resource: !GetAtt OrdersQueue.Arn
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
+
+  OutboxAccess:
+    Type: AWS::IAM::ManagedPolicy
+    Condition: Publishes
+    Properties:
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Allow
+            Action: [sqs:SendMessage, sns:Publish]
+            Resource: !Split [",", !Ref PublishTo]
 
   DatabaseAccess:
     Type: AWS::IAM::ManagedPolicy
@@ -190,6 +219,7 @@ Resources:
         TopicArn: !Ref AlarmTopicArn
         Consumer: !Ref Orders
         Prune: !Ref Prune
+        Relay: !If [Publishes, "true", "false"]
         Queue: !GetAtt OrdersQueue.QueueName
         DeadLetters: !GetAtt OrdersDlq.QueueName
 

@@ -26,6 +26,12 @@ Parameters:
     Type: CommaDelimitedList
     Default: ""
     Description: If you set SubnetIds, a security group that can reach the database
+  PublishTo:
+    Type: String
+    Default: ""
+    Description: If your handler publishes messages, a comma-separated list of the ARNs of those queues and topics
+    AllowedPattern: (arn:[^:]+:(sqs|sns):[^,* ]+(,arn:[^:]+:(sqs|sns):[^,* ]+)*)?
+    ConstraintDescription: must be ARNs of SQS queues and SNS topics, separated by commas without spaces
   AlarmTopicArn:
     Type: String
     Default: ""
@@ -40,6 +46,7 @@ Rules:
         AssertDescription: Set AlarmTopicArn to the ARN of an SNS topic, or to none to deploy without alarm notifications.
 
 Conditions:
+  Publishes: !Not [!Equals [!Ref PublishTo, ""]]
   InVpc: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
 
 Globals:
@@ -96,8 +103,11 @@ Resources:
           # Lets `inboxctl verify` send a test message, which never reaches your handler.
           LAMBDA_INBOX_PROBES: "on"
           LAMBDA_INBOX_FAILURE_LOG: "on" # Stores your handler's errors for 30 days, so that inboxctl can explain a failure.
+          LAMBDA_INBOX_SEND_OUTBOX: !If [Publishes, "on", !Ref AWS::NoValue] # Sends published messages after each batch.
+          PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue] # For your handler to read.
       Policies:
         - !Ref DatabaseAccess
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
         - Statement:
             - Effect: Allow
               Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:GetQueueAttributes]
@@ -121,6 +131,10 @@ Resources:
       Timeout: 300
       AutoPublishAlias: live
       Policies: [!Ref DatabaseAccess]
+      Environment:
+        Variables:
+          # Fails the deployment if the network has no route to these destinations.
+          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
 
   Tables:
     Type: Custom::LambdaInboxTables
@@ -133,7 +147,7 @@ Resources:
       ServiceToken: !GetAtt Migrate.Arn
       ServiceTimeout: 600
       # If you change the port or set LAMBDA_INBOX_SCHEMA, add the new value here.
-      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName]
+      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName, !Ref PublishTo]
 
   # Deletes this consumer's old keys. A message that arrives after its key was deleted is processed again.
   Prune:
@@ -142,9 +156,12 @@ Resources:
     Properties:
       CodeUri: target/lambda/prune
       Timeout: 300
-      Policies: [!Ref DatabaseAccess]
+      Policies:
+        - !Ref DatabaseAccess
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
       Environment:
         Variables:
+          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
           LAMBDA_INBOX_PRUNE_CONSUMERS: "payments" # Must match the consumer name in your handler.
           LAMBDA_INBOX_RETENTION: &KeyRetention 28d
           LAMBDA_INBOX_SOURCE_RETENTION: 18d # The combined retention of the queue and its DLQ.
@@ -155,6 +172,12 @@ Resources:
           Type: Schedule
           Properties:
             Schedule: rate(1 hour)
+        Relay: # Sends any published messages that the consumer has left in the outbox.
+          Type: Schedule
+          Properties:
+            Schedule: rate(1 minute)
+            State: !If [Publishes, ENABLED, DISABLED]
+            Input: '{"relay": {}}'
 
   # Runs `inboxctl` commands for someone who can't reach the database.
   OperateFunction:
@@ -169,13 +192,18 @@ Resources:
           LAMBDA_INBOX_RETENTION: *KeyRetention
       Policies:
         - !Ref DatabaseAccess
-        - Statement:
-            - Effect: Allow
-              Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility, sqs:GetQueueAttributes, sqs:GetQueueUrl]
-              Resource: !GetAtt DeadLetters.Arn
-            - Effect: Allow
-              Action: [sqs:SendMessage, sqs:GetQueueUrl]
-              Resource: !GetAtt Queue.Arn
+        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
+
+  OutboxAccess:
+    Type: AWS::IAM::ManagedPolicy
+    Condition: Publishes
+    Properties:
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Allow
+            Action: [sqs:SendMessage, sns:Publish]
+            Resource: !Split [",", !Ref PublishTo]
 
   DatabaseAccess:
     Type: AWS::IAM::ManagedPolicy
@@ -216,6 +244,7 @@ Resources:
         TopicArn: !Ref AlarmTopicArn
         Consumer: !Ref Consumer
         Prune: !Ref Prune
+        Relay: !If [Publishes, "true", "false"]
         Queue: !GetAtt Queue.QueueName
         DeadLetters: !GetAtt DeadLetters.QueueName
 

@@ -3,6 +3,7 @@ locals {
     for it in local.list.alarms : it.name => merge(it, { for name, value in it.withoutRelay : name => value if !local.publishes })
     if contains(it.sources, local.source) && (local.on_postgres || !it.onlyWithPostgres) && !contains(var.omit_alarms, it.name)
   }
+  alarm_topics = [for arn in var.alarm_topic_arn[*] : arn if arn != "none"]
   watched = {
     consumer    = var.function.function_name
     prune       = one(module.prune[*].name)
@@ -26,8 +27,8 @@ resource "aws_cloudwatch_metric_alarm" "inbox" {
   threshold           = each.value.threshold
   comparison_operator = each.value.comparison
   treat_missing_data  = each.value.treatMissingData
-  alarm_actions       = var.alarm_topic_arn[*]
-  ok_actions          = each.value.tellsOk ? var.alarm_topic_arn[*] : []
+  alarm_actions       = local.alarm_topics
+  ok_actions          = each.value.tellsOk ? local.alarm_topics : []
 
   # A message that fails alone fails once in each visibility timeout. With such short periods, CloudWatch looks back one day at most.
   evaluation_periods = max(

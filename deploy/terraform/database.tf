@@ -59,6 +59,8 @@ module "migrate" {
   code    = var.migrate
   timeout = local.defaults.migrateTimeout
   shared  = local.shared
+  # The function runs only the script with this hash, and fails if its network has no route to the outbox's destinations.
+  variables = merge({ for sql in var.migrate.sql[*] : "LAMBDA_INBOX_SQL_SHA256" => sha256(sql) }, local.outbox_variables)
 }
 
 # A destroy does not invoke the function, so the tables and their keys stay. If the migration fails, the next apply tries again.
@@ -68,6 +70,6 @@ resource "aws_lambda_invocation" "migrate" {
   input         = jsonencode({ for sql in var.migrate.sql[*] : "sql" => sql })
   triggers = {
     code     = module.migrate[0].hash
-    settings = sha256(jsonencode([var.migrate.handler, local.shared.variables]))
+    settings = sha256(jsonencode([var.migrate.handler, merge(local.shared.variables, local.outbox_variables)]))
   }
 }

@@ -1,9 +1,11 @@
 # Connects the source to the consumer, and refuses settings that would lose a message or process it twice.
 
 locals {
-  batch_size = coalesce(var.mapping.batch_size, local.defaults.batchSize)
-  # A queue needs a window for more than ten messages.
-  window = local.is_queue && local.batch_size > 10 ? 1 : 0
+  # On a FIFO queue, a failing message would take the rest of its group's batch to the dead-letter queue.
+  is_fifo    = anytrue([for it in var.queue[*] : endswith(it.name, ".fifo")])
+  batch_size = coalesce(var.mapping.batch_size, local.is_fifo ? local.defaults.fifoBatchSize : local.defaults.batchSize)
+  # A queue needs a window for more than ten messages. A plan may not know the queue's name, and so local.batch_size.
+  window = local.is_queue && coalesce(var.mapping.batch_size, 1) > 10 ? 1 : 0
   # Source: AWS Lambda Developer Guide, "Creating and configuring an Amazon SQS event source mapping".
   visibility_needed = 6 * var.function.timeout + local.window
 
@@ -78,7 +80,7 @@ resource "aws_lambda_event_source_mapping" "consumer" {
       error_message = "SQS would delete a failing message before it reaches the dead-letter queue. Increase the queue's message_retention_seconds, or lower its maxReceiveCount."
     }
     precondition {
-      condition     = alltrue([for it in var.queue[*] : local.batch_size <= 10 || !endswith(it.name, ".fifo")])
+      condition     = local.window == 0 || !local.is_fifo
       error_message = "A FIFO queue delivers at most 10 messages per batch. Lower mapping.batch_size."
     }
     precondition {

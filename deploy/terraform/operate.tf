@@ -7,12 +7,8 @@ module "operate" {
   code    = merge(var.operate, { runtime = "provided.al2023", handler = "bootstrap" })
   timeout = local.defaults.operateTimeout
   # A release's zip has its architecture in its name, which may differ from that of the other functions.
-  shared = merge(local.shared, { architecture = try(regex("(arm64|x86_64)[.]zip$", var.operate.zip)[0], var.architecture) })
-  statements = concat(
-    [for it in var.dead_letter_queue[*] : { Effect = "Allow", Action = local.rights.operateDeadLetters, Resource = it.arn }],
-    [for it in var.queue[*] : { Effect = "Allow", Action = local.rights.operateQueue, Resource = it.arn }],
-    local.outbox_statements,
-  )
+  shared     = merge(local.shared, { architecture = try(regex("(arm64|x86_64)[.]zip$", var.operate.zip)[0], var.architecture) })
+  statements = local.outbox_statements
   # With these, it can say whether this consumer's keys are older than they should be.
   variables = { LAMBDA_INBOX_PRUNE_CONSUMERS = var.consumer, LAMBDA_INBOX_RETENTION = "${var.retention_days}d" }
 }

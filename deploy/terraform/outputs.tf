@@ -58,8 +58,8 @@ output "prune_role_name" {
 
 output "operate_role_name" {
   description = <<-TEXT
-    The operate function's role, or null if operate is not set. If the queue, its dead-letter queue or a publish_to destination uses
-    a customer managed KMS key, grant this role kms:Decrypt and kms:GenerateDataKey on that key.
+    The operate function's role, or null if operate is not set. If a publish_to destination uses a customer managed KMS key,
+    grant this role kms:Decrypt and kms:GenerateDataKey on that key.
   TEXT
   value       = one(module.operate[*].role)
 }

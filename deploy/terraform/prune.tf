@@ -2,6 +2,7 @@
 
 locals {
   outbox_statements = [for it in [var.publish_to] : { Effect = "Allow", Action = local.rights.outbox, Resource = it } if local.publishes]
+  outbox_variables  = local.publishes ? { LAMBDA_INBOX_PUBLISH_TO = join(",", var.publish_to) } : {}
 
   schedules = merge(
     local.on_postgres ? { prune = { rate = local.defaults.pruneSchedule, input = "{}" } } : {},
@@ -23,7 +24,7 @@ module "prune" {
       LAMBDA_INBOX_RETENTION        = "${var.retention_days}d"
       LAMBDA_INBOX_SOURCE_RETENTION = "${local.lifetime_days}d"
     },
-    local.publishes ? { LAMBDA_INBOX_PUBLISH_TO = join(",", var.publish_to) } : {},
+    local.outbox_variables,
   )
 }
 

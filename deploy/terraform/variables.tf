@@ -170,8 +170,7 @@ variable "migrate" {
   description = <<-TEXT
     Required on Postgres. The code of the function that creates and upgrades the tables. zip is the path to the archive. runtime and
     handler default to the values for Rust. Set hash only if the zip is created during the apply. sql is an optional, idempotent
-    script for your own tables. It works only in Node and Python, and only if the handler does not set sqlFromEvent or
-    sql_from_event to false.
+    script for your own tables. It works only in Node and Python.
   TEXT
   type = object({
     zip     = string
@@ -212,7 +211,7 @@ variable "prune" {
 variable "operate" {
   description = <<-TEXT
     Postgres only. Set zip to the path of lambda-inbox-operate-arm64.zip or lambda-inbox-operate-x86_64.zip to deploy the function
-    through which inboxctl reaches a private database and the dead-letter queue. It is not deployed by default. The function gets
+    through which inboxctl reaches a private database. It is not deployed by default. The function gets
     the architecture in the zip's name, or the value of architecture if the name has none.
   TEXT
   type        = object({ zip = string, hash = optional(string) })
@@ -274,8 +273,8 @@ variable "retention_days" {
 
 variable "mapping" {
   description = <<-TEXT
-    Settings for the event source mapping. Set enabled to false to pause the consumer. batch_size defaults to 10, which is the
-    maximum for a FIFO queue. On a standard queue, a larger batch adds a one-second batching window. maximum_concurrency applies
+    Settings for the event source mapping. Set enabled to false to pause the consumer. batch_size defaults to 10, or to 1 on a
+    FIFO queue, whose maximum is 10. On a standard queue, a larger batch adds a one-second batching window. maximum_concurrency applies
     only to queues and defaults to 10. alias is the function alias to invoke. start_at is the time at which to start reading a
     Kinesis stream, such as 2027-01-31T12:00:00Z, and defaults to the oldest record. Once you have set start_at, do not change or
     remove it.
@@ -315,7 +314,7 @@ variable "publish_to" {
     Postgres only. The ARNs of the queues and topics that your handler publishes to through the outbox. Your function gets
     permission to send to them, and the prune function sends any remaining messages every minute. If a destination uses a customer
     managed KMS key, grant kms:Decrypt and kms:GenerateDataKey to your function's role, prune_role_name and operate_role_name.
-    Defaults to none.
+    The apply fails if the network has no route to them. Defaults to none.
   TEXT
   type        = list(string)
   default     = []
@@ -331,9 +330,8 @@ variable "publish_to" {
 }
 
 variable "alarm_topic_arn" {
-  description = "The SNS topic that the alarms notify. By default, they do not notify anyone."
+  description = "The ARN of the SNS topic that the alarms notify, or none to deploy without notifications."
   type        = string
-  default     = null
 }
 
 variable "omit_alarms" {

@@ -6,6 +6,7 @@ const fs = require('node:fs');
 const path = require('node:path');
 const cdk = require('aws-cdk-lib');
 const ec2 = require('aws-cdk-lib/aws-ec2');
+const iam = require('aws-cdk-lib/aws-iam');
 const lambda = require('aws-cdk-lib/aws-lambda');
 const rds = require('aws-cdk-lib/aws-rds');
 const sns = require('aws-cdk-lib/aws-sns');
@@ -29,6 +30,10 @@ const database = new rds.DatabaseInstance(lasting, 'Instance', {
   credentials: rds.Credentials.fromGeneratedSecret('lambda_inbox_owner'),
   iamAuthentication: true,
   storageEncrypted: true,
+  // Without a standby, a failed volume loses about five minutes of commits, whose messages SQS has already deleted.
+  multiAz: true,
+  // A failed statement, or the row that an error quotes, can contain a message's body.
+  parameters: { log_min_error_statement: 'panic', log_error_verbosity: 'terse' },
   backupRetention: cdk.Duration.days(7),
   deletionProtection: true,
   removalPolicy: cdk.RemovalPolicy.SNAPSHOT,
@@ -39,8 +44,17 @@ database.connections.allowDefaultPortFrom(functions);
 
 const stack = new cdk.Stack(app, 'payments');
 // If a queue does not name its size, CloudFormation may lower it to 256 KiB in an update.
-const both = { maxMessageSizeBytes: 1024 * 1024, removalPolicy: cdk.RemovalPolicy.RETAIN };
+const both = { enforceSSL: true, maxMessageSizeBytes: 1024 * 1024, removalPolicy: cdk.RemovalPolicy.RETAIN };
 const deadLetters = new sqs.Queue(stack, 'DeadLetters', { ...both, retentionPeriod: cdk.Duration.days(14) });
+// The console's redrive gives each message a new ID, which is this consumer's key. `inboxctl redrive` keeps the key.
+deadLetters.addToResourcePolicy(
+  new iam.PolicyStatement({
+    effect: iam.Effect.DENY,
+    principals: [new iam.AnyPrincipal()],
+    actions: ['sqs:StartMessageMoveTask'],
+    resources: [deadLetters.queueArn],
+  }),
+);
 const queue = new sqs.Queue(stack, 'Queue', {
   ...both,
   retentionPeriod: cdk.Duration.days(4),

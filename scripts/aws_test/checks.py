@@ -67,6 +67,19 @@ def redrive(consumer: Consumer) -> str:
     return "a processed and a new payment were redriven; 1 row each"
 
 
+def console_redrive(consumer: Consumer) -> str:
+    if EMULATOR_URL:
+        raise Skipped("MiniStack does not enforce queue policies")
+    arn = aws("sqs", "get-queue-attributes", "--queue-url", consumer.dlq, "--attribute-names", "QueueArn")["Attributes"]["QueueArn"]
+    try:
+        aws("sqs", "start-message-move-task", "--source-arn", arn)
+    except Failed as error:
+        if "explicit deny" in str(error):
+            return "StartMessageMoveTask was denied"
+        raise
+    raise Failed("SQS accepted StartMessageMoveTask although the DLQ's policy denies it")
+
+
 def prune(consumer: Consumer) -> str:
     answer = inboxctl("prune", "--function", consumer.outputs["PruneFunctionName"])
     expected = {"finished": True, "dry_run": False, "rows": 0, "warnings": None}

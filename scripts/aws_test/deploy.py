@@ -13,8 +13,8 @@ from .record import Record
 
 # The AWS free plan also allows db.t4g.micro, but RDS often has no capacity for that class with gp3 storage.
 DATABASE_CLASS = os.environ.get("DATABASE_CLASS") or "db.t3.micro"
-# The free plan requires this backup period. The FIFO consumer needs the endpoint to retry a poison message.
-DATABASE_PARAMETERS = {"DatabaseClass": DATABASE_CLASS, "DatabaseBackupDays": "1", "SqsEndpoint": "true"}
+# The free plan requires this backup period, and has no standby. The FIFO consumer needs the endpoint to retry a poison message.
+DATABASE_PARAMETERS = {"DatabaseClass": DATABASE_CLASS, "DatabaseBackupDays": "1", "DatabaseMultiAz": "false", "SqsEndpoint": "true"}
 
 
 def upload(record: Record, projects: dict[str, pathlib.Path]) -> None:

@@ -17,6 +17,7 @@ def build_projects(folder: pathlib.Path) -> dict[str, pathlib.Path]:
         run(INBOXCTL, "init", project, "--source", source, "--from", ROOT.as_uri())
         add_evidence(project)
         make_database_disposable(project)
+        deny_console_redrive(project)
         if source == "fifo":
             enable_poison_retry(project)
         command = ["cargo-lambda", "lambda", "build", "--release", "--arm64", "--lambda-dir", f"{project}/target/lambda"]
@@ -38,8 +39,22 @@ def make_database_disposable(project: pathlib.Path) -> None:
     replace(project / "database.yaml", "DeletionPolicy: Snapshot", "DeletionPolicy: Delete")
 
 
+def deny_console_redrive(project: pathlib.Path) -> None:
+    """Adds the statement with which the repository's template.yaml protects its DLQ."""
+    statement = '{ Effect: Deny, Principal: "*", Action: "sqs:StartMessageMoveTask", Resource: !GetAtt DeadLetters.Arn }'
+    policy = f"""
+  DeadLettersPolicy:
+    Type: AWS::SQS::QueuePolicy
+    Properties:
+      Queues: [!Ref DeadLetters]
+      PolicyDocument: {{ Version: "2012-10-17", Statement: [{statement}] }}
+"""
+    replace(project / "template.yaml", "\nResources:\n", f"\nResources:{policy}")
+
+
 def enable_poison_retry(project: pathlib.Path) -> None:
-    """Follows "Poison messages" in the project's README."""
+    """Follows "Poison messages" in the project's README, with batches in which other messages wait behind the poison message."""
+    replace(project / "template.yaml", "BatchSize: 1 ", "BatchSize: 10 ")
     probes = '          LAMBDA_INBOX_PROBES: "on"\n'
     replace(project / "template.yaml", probes, f'{probes}          LAMBDA_INBOX_POISON_RETRY_S: "1"\n')
     actions = "sqs:DeleteMessage, sqs:GetQueueAttributes"

@@ -47,8 +47,6 @@ class Record:
                 self.add("queue", physical_id)
             elif resource_type == "AWS::Logs::LogGroup" and physical_id:
                 self.add("log group", physical_id)
-            elif resource_type == "AWS::RDS::DBInstance" and physical_id:
-                self.add("log group", f"/aws/rds/instance/{physical_id}/postgresql")
 
     def delete_file(self) -> None:
         (RECORDS / f"{self.prefix}.json").unlink(missing_ok=True)

@@ -125,7 +125,7 @@ class Rehearsal(unittest.TestCase):
             "SubnetIds": "subnet-00000001,subnet-00000002",
             "SecurityGroupId": "sg-00000001",
         }
-        parameters = ["DatabaseClass", "DatabaseBackupDays", "SqsEndpoint"]
+        parameters = ["DatabaseClass", "DatabaseBackupDays", "DatabaseMultiAz", "SqsEndpoint"]
         for name in [*outputs, *parameters]:
             self.assertIn(f"\n  {name}:\n", (ROOT / "database.yaml").read_text())
         instance = {"Engine": "postgres", "DBInstanceClass": {"Ref": "DatabaseClass"}}
@@ -175,7 +175,12 @@ class Rehearsal(unittest.TestCase):
         print(f"\n{self.table}")
         self.assertEqual(code, 0, self.output)
         skipped = [step for step, result in self.results.items() if result != "passed"]
-        self.assertEqual(skipped, ["Create the database and its VPC", "FIFO: a poison message reaches the DLQ alone, and the order holds"])
+        only_on_aws = [
+            "Create the database and its VPC",
+            "A queue policy can deny the console's redrive",
+            "FIFO: a poison message reaches the DLQ alone, and the order holds",
+        ]
+        self.assertEqual(skipped, only_on_aws)
         self.assertEqual(self.database.query("SELECT id FROM payment GROUP BY id HAVING count(*) > 1"), [])
         self.assertEqual(self.database.query("SELECT count(*) FROM payment WHERE id IN ('twice', 'old', 'new', 'flaky-0-0')"), [(4,)])
         self.assert_only_the_decoys_remain()

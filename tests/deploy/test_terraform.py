@@ -3,6 +3,7 @@
 import functools
 import http.server
 import itertools
+import hashlib
 import json
 import os
 import pathlib
@@ -239,6 +240,7 @@ class PlansOfOpenTofu(unittest.TestCase):
         shutil.copytree(MODULE, self.folder / "inbox")
         (self.folder / "code.zip").touch()
         usual = {"source": "./inbox", "function": "${aws_lambda_function.consumer}", "database": {"secret_arn": SECRET}}
+        usual["alarm_topic_arn"] = "none"
         calls = {name: usual | {"consumer": name, "migrate": PYTHON, "prune": PYTHON} | it for name, it in calls.items()}
         (self.folder / "calls.tf.json").write_text(json.dumps({"module": calls}))
         run(self.folder, self.program(), "init")
@@ -316,6 +318,14 @@ class PlansOfOpenTofu(unittest.TestCase):
             groups = [values for address, values in own.items() if ".aws_cloudwatch_log_group." in address]
             self.assertEqual([role["permissions_boundary"] for role in roles], [boundary] * 3)
             self.assertEqual([group["kms_key_id"] for group in groups], [key] * 3)
+
+    def test_a_fifo_queue_gets_batches_of_one_and_only_the_deployed_script_may_run(self):
+        call = known_queue(name="orders.fifo") | {"migrate": PYTHON | {"sql": "SELECT 'é'"}}
+        planned = self.planned({"fifo": call})
+        self.assertEqual(planned["module.fifo.aws_lambda_event_source_mapping.consumer"]["batch_size"], 1)
+        (environment,) = planned["module.fifo.module.migrate[0].aws_lambda_function.function"]["environment"]
+        script = json.loads(planned["module.fifo.aws_lambda_invocation.migrate[0]"]["input"])["sql"]
+        self.assertEqual(environment["variables"]["LAMBDA_INBOX_SQL_SHA256"], hashlib.sha256(script.encode()).hexdigest())
 
     def test_values_may_be_unknown_or_sensitive(self):
         network = f'${{split(",", "{LATER}")}}'

@@ -110,6 +110,7 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
         .into();
     parameters.push(format!("DatabaseUrl={}", database.url()));
     parameters.push("FunctionTimeout=10".to_owned());
+    parameters.push("AlarmTopicArn=none".to_owned());
     let name = emulator.unique("inbox");
     let stack = deploy(&emulator, &name, &consumer(), &parameters).await;
     let text = |name: &str| stack[name].as_str().unwrap().to_owned();
@@ -171,6 +172,7 @@ async fn the_deployed_stacks_prune_can_keep_keys_for_14_days() {
     let mut connection = database.connect().await.unwrap();
     let parameters = [
         format!("DatabaseUrl={}", database.url()),
+        "AlarmTopicArn=none".to_owned(),
         "KeyRetentionDays=14".to_owned(),
         "DeadLetterRetentionDays=10".to_owned(),
     ];
@@ -237,7 +239,11 @@ async fn the_alarms_see_a_consumer_of_another_name() {
         .unwrap();
     let name = emulator.unique("accounts");
     let url = format!("DatabaseUrl={}", database.url());
-    let parameters = [url, "SourceQueue=fifo".to_owned()];
+    let parameters = [
+        url,
+        "SourceQueue=fifo".to_owned(),
+        "AlarmTopicArn=none".to_owned(),
+    ];
     let stack = deploy(&emulator, &name, &consumer_that_runs("fifo"), &parameters).await;
     let text = |name: &str| stack[name].as_str().unwrap();
     let consumer = Function::at(&emulator, text("ConsumerFunctionName"));

@@ -23,6 +23,18 @@ WRONG_CONSUMER = ("template.yaml", 'CONSUMERS: "web-shop"', 'CONSUMERS: "other"'
 ROW_OF_A_FAILURE = r"p-2.,\s+(\+\s+)?.p-3"
 SECOND_ROW = r"p-1.,\s+(\+\s+)?.p-1"
 
+# For each language: the handler, a text in it, and a replacement that also publishes the payment's ID.
+PUBLISHING = {
+    "rust": (
+        "src/main.rs",
+        "    Ok(())\n}",
+        '''let receipt = lambda_inbox::outbox::Outgoing::text(std::env::var("PUBLISH_TO")?, &payment.id);
+        lambda_inbox::outbox::publish(tx, receipt).await?; Ok(()) }''',
+    ),
+    "typescript": ("src/handler.ts", "  await tx.query(", "  await inbox.publish(tx, process.env.PUBLISH_TO!, id);\n  await tx.query("),
+    "python": ("src/handler.py", "    tx.execute(", '    import os\n    inbox.publish(tx, os.environ["PUBLISH_TO"], payment.id)\n    tx.execute('),
+}
+
 
 class Case(unittest.TestCase):
     def folder(self):
@@ -121,6 +133,27 @@ class Generated(Case):
 
         (project.folder / "send.sh").write_text("""inbox-stack send "$RefundsQueueUrl" '{"id": "r", "account": "a", "amount": 1}'""")
         self.assertIn('"result": "deleted"', project.run("sh localstack.sh sh send.sh"))
+
+
+class Publishing(Case):
+    """Only the handler is edited. The template gets the destination as a parameter."""
+
+    def assert_arrives(self, language, **variables):
+        project = Project(self.folder(), language)
+        project.use_installed_tool()
+        project.variables |= variables
+        self.enterContext(project.edited(*PUBLISHING[language]))
+        parameter = "PublishTo=arn:aws:sqs:us-east-1:000000000000:receipts"
+        project.run(f"sh localstack.sh --parameter {parameter} {TARGET}/localstack/venv/bin/python {ROOT}/tests/localstack/published.py")
+
+    def test_rust(self):
+        self.assert_arrives("rust", CARGO_TARGET_DIR=str(TARGET / "stack-rust"))
+
+    def test_typescript(self):
+        self.assert_arrives("typescript")
+
+    def test_python(self):
+        self.assert_arrives("python")
 
 
 class GeneratedWithTheMessageId(Case):

@@ -105,12 +105,11 @@ class Cleanup(WithStub):
         self.first_line = os.read(script.stdout.fileno(), 100).decode()
         return script
 
-    def test_a_failed_deletion_is_retried_and_the_databases_log_is_deleted(self):
+    def test_a_failed_deletion_is_retried(self):
         answers = stack(DATABASE, "CREATE_COMPLETE", "DELETE_FAILED", "DELETE_COMPLETE")
         script = self.resume({DATABASE: "stack"}, answers | {"list-stack-resources": [resources(database="run-db")]})
         self.assertEqual(self.finish(script), 0, self.output)
         self.assertEqual(self.deletions().count(f"cloudformation delete-stack --stack-name {DATABASE}"), 2)
-        self.assertEqual(self.deletions()[-1], "logs delete-log-group --log-group-name /aws/rds/instance/run-db/postgresql")
         self.assertFalse(self.record.exists())
 
     def test_a_queue_that_was_created_during_the_deletion_is_deleted(self):

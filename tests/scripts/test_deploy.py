@@ -30,7 +30,7 @@ done
 
 
 class Deploy(unittest.TestCase):
-    def deploy(self, *arguments: str, stacks: dict[str, str], missing: str = "", **variables: str):
+    def deploy(self, *arguments: str, stacks: dict[str, str], missing: str = "", topic: str = "none", **variables: str):
         """Returns the result, and the calls of SAM. What a stack is after the first of them is in a file that ends with .next."""
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
@@ -45,9 +45,9 @@ class Deploy(unittest.TestCase):
             for stack, values in stacks.items():
                 (folder / stack).write_text("\t".join(values.split()) + "\n")
             environment = {"PATH": f"{folder}:/usr/bin:/bin", "HOME": os.environ.get("HOME", "/"), "STACKS": name}
-            result = subprocess.run(
-                [ROOT / "scripts/deploy", *arguments], env=environment | variables, capture_output=True, text=True, check=False
-            )
+            choice = [f"AlarmTopicArn={topic}"] if topic else []
+            command = [ROOT / "scripts/deploy", *choice, *arguments]
+            result = subprocess.run(command, env=environment | variables, capture_output=True, text=True, check=False)
             self.check = (folder / "check").read_text() if (folder / "check").exists() else None
             return result, calls.read_text().splitlines()
 
@@ -58,20 +58,27 @@ class Deploy(unittest.TestCase):
         first, build, deploy = calls
         self.assertIn("--stack-name lambda-inbox-database", first)
         self.assertTrue(first.endswith("--parameter-overrides SqsEndpoint=true"), first)
-        expected = '--parameter-overrides Database=db.example SecurityGroupId=sg-1 SourceQueue=fifo'
+        expected = '--parameter-overrides Database=db.example SecurityGroupId=sg-1 AlarmTopicArn=none SourceQueue=fifo'
         for call in (build, deploy):
             self.assertTrue(call.endswith(expected), call)
 
     def test_the_next_deployment_builds_for_the_same_processor_and_follows_the_proxy(self):
         stacks = {
             "lambda-inbox-database.outputs": "Database=db.example,proxy.example",
-            "lambda-inbox.parameters": "Architecture=x86_64 Database=db.example",
+            "lambda-inbox.parameters": "Architecture=x86_64 AlarmTopicArn=none Database=db.example",
         }
-        result, calls = self.deploy(stacks=stacks)
+        result, calls = self.deploy(stacks=stacks, topic="")
         self.assertEqual(result.returncode, 0, result.stderr)
         for call in calls[1:]:
             self.assertTrue(call.endswith("Architecture=x86_64 Database=db.example,proxy.example"), call)
         self.assertTrue(self.check.endswith("--check .aws-sam/build --arch x86_64\n"), self.check)
+
+    def test_nothing_is_deployed_without_a_choice_of_alarm_topic(self):
+        existing = {"lambda-inbox-database.outputs": "Database=db.example", "lambda-inbox.parameters": "AlarmTopicArn= Database=db.example"}
+        for stacks in {}, existing:
+            result, calls = self.deploy(stacks=stacks, topic="")
+            self.assertEqual((result.returncode, calls), (1, []))
+            self.assertIn("set AlarmTopicArn", result.stderr)
 
     def test_a_consumer_is_never_moved_to_another_database(self):
         consumer = {"lambda-inbox.parameters": "Database=restored.example"}
@@ -104,7 +111,7 @@ class Deploy(unittest.TestCase):
         _, calls = self.deploy("InboxSchema=invoices", stacks=stacks, **variables)
         _, deploy = calls
         self.assertIn("--stack-name invoices ", deploy)
-        self.assertTrue(deploy.endswith("Database=db.example InboxSchema=invoices"), deploy)
+        self.assertTrue(deploy.endswith("Database=db.example AlarmTopicArn=none InboxSchema=invoices"), deploy)
 
     def test_a_database_that_its_own_deployment_replaced_gets_no_consumer(self):
         stacks = {
@@ -148,9 +155,9 @@ class Deploy(unittest.TestCase):
         build, database, consumer = calls
         self.assertRegex(build, "^build .* Architecture=x86_64$")
         self.assertTrue(self.check.endswith("--check .aws-sam/build --arch x86_64\n"), self.check)
-        self.assertIn("$33 a month", result.stderr)
+        self.assertIn("$66 a month", result.stderr)
         self.assertIn("--stack-name lambda-inbox-database", database)
-        self.assertTrue(consumer.endswith("--parameter-overrides Database=db.example Architecture=x86_64"), consumer)
+        self.assertTrue(consumer.endswith("--parameter-overrides Database=db.example AlarmTopicArn=none Architecture=x86_64"), consumer)
 
     def test_no_database_is_created_if_the_build_or_its_check_fails(self):
         for failing_function in 'sam() { command sam "$@"; false; }', "scripts/package() { false; }":

@@ -128,7 +128,7 @@ class Package(unittest.TestCase):
 
     def test_a_consumer_for_node_or_python_takes_the_place_of_the_payments(self):
         for name, runtime, needs in (
-            ("payments-node", "nodejs22.x", ["index.js", "node_modules/lambda-inbox/index.js", "node_modules/pg/lib/index.js"]),
+            ("payments-node", "nodejs24.x", ["index.js", "node_modules/lambda-inbox/index.js", "node_modules/pg/lib/index.js"]),
             ("payments-python", "python3.13", ["index.py", "lambda_inbox/__init__.py", "psycopg/__init__.py"]),
         ):
             with self.subTest(name):

@@ -116,7 +116,7 @@ def of_rights(found, source, also):
 
 
 def of_mapping(mapping, source):
-    wanted = {"BatchSize": DEFAULTS["batchSize"]}
+    wanted = {"BatchSize": DEFAULTS["fifoBatchSize" if source == "fifo" else "batchSize"]}
     if source in ("sqs", "fifo"):
         wanted["FunctionResponseTypes"] = ["ReportBatchItemFailures"]
         wanted["ScalingConfig"] = {"MaximumConcurrency": DEFAULTS["maximumConcurrency"]}

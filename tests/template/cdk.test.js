@@ -349,13 +349,13 @@ test('the outbox gets its schedule, its alarm and the keys of its destinations',
   }
 });
 
-test('operate runs on the processor of its zip, and may redrive', () => {
+test('operate runs on the processor of its zip, and has no access to the queues', () => {
   const operateZip = path.join(scratch, 'lambda-inbox-operate-arm64.zip');
   fs.writeFileSync(operateZip, '');
   const inbox = consume(newStack(), { operateZip });
   const { of } = synthesise(inbox);
   assert.deepEqual(of(inbox.operateFunction).Properties.Architectures, ['arm64']);
-  assert.match(actionsOf(of(inbox.operateFunction.role.node.findChild('DefaultPolicy'))).join(), /sqs:SendMessage.*sqs:DeleteMessage/);
+  assert.doesNotMatch(actionsOf(of(inbox.operateFunction.role.node.findChild('DefaultPolicy'))).join(), /sqs:/);
 });
 
 test('the asset has all that its functions load', () => {
@@ -525,16 +525,29 @@ test("the migration's log outlives a rollback, and has no name that a second att
   assert.deepEqual([DeletionPolicy, Properties], ['Retain', { RetentionInDays: 30 }]);
 });
 
-test("each script is in its own function's code, and only one with tokens comes in the event", () => {
+test("each script is in its own function's code, which gets the values of tokens from its environment", () => {
   const stack = newStack({ bundles: true });
-  const inboxes = ['SELECT 1', 'SELECT 2', `SELECT '${cdk.Aws.STACK_NAME}'`].map((sql) => consume(stack, { sql }));
+  const [name, limit] = [cdk.Aws.STACK_NAME, parameter(stack)];
+  const inboxes = ['SELECT 1', 'SELECT 2', `SELECT '${name}', "\${a}", ${limit}, '${name}'`].map((sql) => consume(stack, { sql }));
   const { of } = synthesise(inboxes[0]);
   const found = inboxes.map(({ migrateFunction, tables }) => {
     const entry = fs.readFileSync(path.join(stack.node.root.outdir, migrateFunction.node.findChild('Code').assetPath, 'index.js'), 'utf8');
-    return [JSON.parse(/migrateHandler\((.*)\)/.exec(entry)[1]), 'Sql' in of(tables).Properties];
+    const variables = Object.entries(of(migrateFunction).Properties.Environment.Variables);
+    const env = Object.fromEntries(variables.map(([variable, value]) => [variable, /StackName/.test(value.Ref) ? 'shop' : '7']));
+    const options = compileFunction(`return ${/migrateHandler\((.*)\)/.exec(entry)[1]}`, ['process'])({ env });
+    assert.ok(!options.sqlFromEvent && !('Sql' in of(tables).Properties));
+    return options.sql;
   });
-  assert.deepEqual(found, [[{ sql: 'SELECT 1', sqlFromEvent: false }, false], [{ sql: 'SELECT 2', sqlFromEvent: false }, false], [{}, true]]);
+  assert.deepEqual(found, ['SELECT 1', 'SELECT 2', `SELECT 'shop', "\${a}", 7, 'shop'`]);
   assert.equal(new Set(inboxes.map(({ tables }) => of(tables).Properties.Build)).size, 3);
+  assert.deepEqual(of(inboxes[2].tables).Properties.SqlValues[0], { Ref: 'AWS::StackName' });
+});
+
+test('a FIFO queue gets batches of one, and the alarms need a topic or an explicit choice', () => {
+  const stack = newStack();
+  const inbox = consume(stack, { queue: newQueue(stack, { fifo: true }), alarmTopic: undefined, accept: ['no-alarm-topic'] });
+  assert.equal(synthesise(inbox).of(inbox.mapping).Properties.BatchSize, 1);
+  assert.throws(() => synthesise(consume(newStack(), { alarmTopic: undefined })), /Set the prop alarmTopic.*accept: \['no-alarm-topic'\]/);
 });
 
 test('the prop sqlFromEvent lets the migrate function run the script of an event', () => {
@@ -543,7 +556,8 @@ test('the prop sqlFromEvent lets the migrate function run the script of an event
   synthesise(inbox);
   const entry = path.join(stack.node.root.outdir, inbox.migrateFunction.node.findChild('Code').assetPath, 'index.js');
   assert.match(fs.readFileSync(entry, 'utf8'), /migrateHandler\({"sql":"SELECT 1","sqlFromEvent":true}\)/);
-  assert.throws(() => consume(newStack(), { sql: `SELECT '${cdk.Aws.STACK_NAME}'`, sqlFromEvent: false }), /sql has tokens/);
+  const withTokens = consume(newStack(), { sql: `SELECT '${cdk.Aws.STACK_NAME}'`, sqlFromEvent: true });
+  assert.ok(synthesise(withTokens).of(withTokens.tables).Properties.Sql);
 });
 
 test("cdk-nag finds nothing in the constructs, and still checks the app's own resources", () => {

@@ -77,7 +77,7 @@ class Sources(unittest.TestCase, Refusing):
         }
         for name, parameters in SOURCES.items():
             with self.subTest(name):
-                mapping = expected[name] | {"FunctionName": "ConsumerFunction", "BatchSize": "10"}
+                mapping = expected[name] | {"FunctionName": "ConsumerFunction", "BatchSize": 10}
                 self.assertEqual(of_type(resources(parameters), "AWS::Lambda::EventSourceMapping"), {"ConsumerFunctionRecords": mapping})
 
     def test_kinesis_can_start_where_an_old_consumer_stopped(self):

@@ -5,12 +5,13 @@ import re
 
 from expanded import DATABASE, refusals, resources
 
-# What database.yaml's outputs look like once it is deployed.
+# What database.yaml's outputs look like once it is deployed, and the only other required parameter.
 DATABASE_OUTPUTS = {
     "Database": "db.abc.eu-central-1.rds.amazonaws.com",
     "OwnerSecretArn": "arn:aws:secretsmanager:eu-central-1:111122223333:secret:owner-AbCdEf",
     "SubnetIds": "subnet-0123456789abcdef0,subnet-0123456789abcdef1",
     "SecurityGroupId": "sg-0123456789abcdef0",
+    "AlarmTopicArn": "none",
 }
 QUEUE = "arn:aws:sqs:eu-central-1:111122223333:orders"
 OUTGOING = ["arn:aws:sqs:eu-central-1:111122223333:next.fifo", "arn:aws:sns:eu-central-1:111122223333:events"]
@@ -26,7 +27,7 @@ STACKS = {
     "publishes": DATABASE_OUTPUTS | {"ReachesSqs": "true", "PublishTo": ",".join(OUTGOING)},
     "a queue that exists": DATABASE_OUTPUTS | {"SourceQueue": f"{QUEUE},{QUEUE}-dead", "ReachesSqs": "true"},
     "a queue without dead letters": DATABASE_OUTPUTS | {"SourceQueue": QUEUE, "ReachesSqs": "true"},
-    "a database outside of RDS": {"DatabaseUrl": "postgres://u:p@db.example:5432/inbox"},
+    "a database outside of RDS": {"DatabaseUrl": "postgres://u:p@db.example:5432/inbox", "AlarmTopicArn": "none"},
 }
 STREAM = "arn:aws:kinesis:eu-central-1:111122223333:stream/orders"
 TABLE_STREAM = "arn:aws:dynamodb:eu-central-1:111122223333:table/orders/stream/2026-01-01T00:00:00.000"

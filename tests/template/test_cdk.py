@@ -51,6 +51,12 @@ class Example(unittest.TestCase):
         tested, named = (json.loads((ROOT / it / "package.json").read_text())["dependencies"] for it in ("tests/template", "examples/cdk"))
         self.assertEqual(tested, {name: version for name, version in named.items() if name not in ("aws-cdk", "lambda-inbox")})
 
+    def test_only_its_dlq_denies_the_consoles_redrive(self):
+        policies = [it["Properties"] for it in self.of_type("AWS::SQS::QueuePolicy")]
+        (policy,) = (it for it in policies if "sqs:StartMessageMoveTask" in str(it))
+        self.assertRegex(policy["Queues"][0]["Ref"], "^DeadLetters")
+        self.assertEqual({it["Effect"] for it in policy["PolicyDocument"]["Statement"]}, {"Deny"})
+
     def test_lambda_reads_the_response_and_waits_for_the_tables(self):
         (mapping,) = self.of_type("AWS::Lambda::EventSourceMapping")
         self.assertEqual(mapping["Properties"]["FunctionResponseTypes"], ["ReportBatchItemFailures"])

@@ -48,8 +48,20 @@ class Database(unittest.TestCase, Refusing):
         expected = None if "VpcId" in parameters else "true" if reaches_sqs else "false"
         self.assertEqual(made.get("ReachesSqs"), expected)
 
+    def test_it_has_a_standby_unless_that_is_refused(self):
+        found = [resources(it, DATABASE)["Database"]["Properties"]["MultiAZ"] for it in ({}, {"DatabaseMultiAz": "false"})]
+        self.assertEqual(found, [True, False])
+
+    def test_its_log_has_no_failed_statements_and_is_not_exported_to_a_group_that_never_expires(self):
+        for version, family in ("17", "postgres17"), ("15.7", "postgres15"):
+            found = resources({"DatabaseVersion": version}, DATABASE)
+            database = found["Database"]["Properties"]
+            group = found[database["DBParameterGroupName"]]["Properties"]
+            self.assertEqual((group["Family"], group["Parameters"]["log_min_error_statement"]), (family, "panic"))
+            self.assertNotIn("EnableCloudwatchLogsExports", database)
+
     def test_it_takes_the_values_of_the_free_plan(self):
-        free = {"DatabaseClass": "db.t3.micro", "DatabaseBackupDays": "1"}
+        free = {"DatabaseClass": "db.t3.micro", "DatabaseBackupDays": "1", "DatabaseMultiAz": "false"}
         self.assertEqual(refusals(free, DATABASE), [])
         days = [int(resources(it, DATABASE)["Database"]["Properties"]["BackupRetentionPeriod"]) for it in (free, {})]
         self.assertEqual(days, [1, 7])

@@ -16,7 +16,6 @@ from support import BROKER, CLUSTER, OUTGOING, of_type, variables
 from the_list import PARAMETERS, files, stack
 
 LANGUAGES = ("typescript", "python", "rust")
-OPERATE_RIGHTS = ["operateDeadLetters", "operateQueue"]
 GIVEN = {"AlarmTopicArn": "topic", "SourceArn": "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/1", "DatabaseSecretArn": "secret"}
 
 
@@ -95,6 +94,16 @@ class Init(unittest.TestCase):
         alarm = deployed(self.projects["sqs"])["OutboxAlarm"]["Properties"]
         self.assertEqual((alarm["Dimensions"][0]["Value"], alarm["EvaluationPeriods"], alarm["TreatMissingData"]), ("Prune", 1, "ignore"))
 
+    def test_one_parameter_sets_up_publishing(self):
+        for destinations in [], OUTGOING:
+            found = deployed(self.projects["sqs"], PublishTo=",".join(destinations), Operate="arm64")
+            senders = {name for name, role in of_type(found, "AWS::IAM::Role").items() if "OutboxAccess" in role["ManagedPolicyArns"]}
+            self.assertEqual(senders, {"ConsumerRole", "PruneRole", "OperateFunctionRole"} if destinations else set())
+            self.assertEqual(found["PruneRelay"]["Properties"]["State"], "ENABLED" if destinations else "DISABLED")
+            self.assertEqual("LAMBDA_INBOX_SEND_OUTBOX" in variables(found, "Consumer"), bool(destinations))
+            for function in "Migrate", "Prune":
+                self.assertEqual(variables(found, function).get("LAMBDA_INBOX_PUBLISH_TO", ""), ",".join(destinations))
+
     def test_the_last_receive_is_even(self):
         self.assertEqual(deployed(self.projects["sqs"])["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] % 2, 0)
 
@@ -123,7 +132,7 @@ class Init(unittest.TestCase):
                 found = deployed(folder, Operate=architecture)
                 properties = found["OperateFunction"]["Properties"]
                 self.assertEqual((properties["Architectures"], properties["Runtime"]), ([architecture], "provided.al2023"))
-                self.assertEqual(differences(found, source, OPERATE_RIGHTS), [])
+                self.assertEqual(differences(found, source), [])
             given = outputs(GIVEN | {"Operate": "arm64"}, template)
             self.assertEqual(given["OperateFunctionName"], "OperateFunction")
             self.assertEqual(given["VerifyCommand"], "inboxctl verify Consumer --prune Prune --function OperateFunction")
@@ -172,14 +181,14 @@ class Init(unittest.TestCase):
                 declared |= set(re.findall(pattern, (folder / file).read_text()))
             self.assertEqual(used - declared, set(), (language, tool))
 
-    def test_what_the_guide_adds_for_the_outbox_and_operate_has_the_list_too(self):
+    def test_a_stack_with_the_guides_additions_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
         template = yaml_parse((folder / "template.yaml").read_text())
         pages = "".join((ROOT / page).read_text() for page in ("docs/guide/deploy-with-sam.md", "docs/reference/deployment.md"))
         for addition in re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL):
             template = merged(template, yaml_parse(addition))
         (folder / "whole.json").write_text(json.dumps(template))
-        self.assertEqual(differences(deployed(folder, "whole.json", Operate="arm64"), "sqs", ["outbox", *OPERATE_RIGHTS]), [])
+        self.assertEqual(differences(deployed(folder, "whole.json", Operate="arm64", PublishTo=OUTGOING[0]), "sqs", ["outbox"]), [])
 
     def test_the_guides_login_passes_the_linter_and_takes_the_owners_secret_from_the_consumer(self):
         folder = self.projects["sqs"]

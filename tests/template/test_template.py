@@ -47,6 +47,24 @@ class EveryStack(unittest.TestCase):
         for mapping in mappings.values():
             self.assertEqual(mapping["FunctionResponseTypes"], ["ReportBatchItemFailures"])
             self.assertNotIn("FilterCriteria", mapping)
+        for name in "REPORT_BATCH_ITEM_FAILURES", "FAILURE_LOG":
+            self.assertEqual(variables(found, "ConsumerFunction")[f"LAMBDA_INBOX_{name}"], "on")
+
+    def test_a_fifo_queue_gets_batches_of_one_unless_a_size_is_chosen(self):
+        for source_queue, size in ("fifo", 1), (f"{QUEUE}.fifo,{QUEUE}-dead.fifo", 1), ("standard", 10), (QUEUE, 10):
+            for chosen, expected in ({}, size), ({"BatchSize": "7"}, 7):
+                mapping = resources(DATABASE_OUTPUTS | {"SourceQueue": source_queue} | chosen)["ConsumerFunctionMessages"]["Properties"]
+                self.assertEqual((int(mapping["BatchSize"]), mapping.get("MaximumBatchingWindowInSeconds")), (expected, None))
+
+    @on_every_stack
+    def test_only_a_dlq_of_its_own_denies_the_consoles_redrive(self, parameters, found):
+        own = [name for name in of_type(found, "AWS::SQS::Queue") if "DeadLetter" in name]
+        denied = [
+            (policy["Queues"], it["Effect"], it["Action"], it["Resource"])
+            for policy in of_type(found, "AWS::SQS::QueuePolicy").values()
+            for it in policy["PolicyDocument"]["Statement"]
+        ]
+        self.assertEqual(denied, [([name], "Deny", "sqs:StartMessageMoveTask", f"{name}.Arn") for name in own])
 
     @on_every_stack
     def test_a_message_is_handed_out_often_enough_and_then_kept(self, parameters, found):
@@ -71,9 +89,6 @@ class EveryStack(unittest.TestCase):
         for name, queue in watched.items():
             self.assertEqual(found[name]["Properties"]["Dimensions"], [{"Name": "QueueName", "Value": queue}])
         self.assertEqual("DeadLettersAlarm" in found, has_dead_letters)
-        touched = {it["Resource"] for name, it in statements(found) if name == "OperateRole" and "sqs:" in str(it["Action"])}
-        queues = {QUEUE, f"{QUEUE}-dead"} if has_dead_letters else {QUEUE}
-        self.assertEqual(touched, queues if parameters.get("ReachesSqs") else set())
 
     @on_every_stack
     def test_concurrency_is_bounded_by_the_mapping_and_nothing_is_reserved(self, parameters, found):
@@ -115,7 +130,7 @@ class EveryStack(unittest.TestCase):
             "ConsumerRole": {"logs", "sqs", "rds-db", "ec2"},
             "PruneRole": {"logs", "rds-db", "ec2"},
             "MigrateRole": {"logs", "secretsmanager", "kms", "ec2"},
-            "OperateRole": {"logs", "rds-db", "ec2"} | ({"sqs"} if "ReachesSqs" in parameters else set()),
+            "OperateRole": {"logs", "rds-db", "ec2"} | ({"sqs"} if "PublishTo" in parameters else set()),
         }
         functions = of_type(found, "AWS::Lambda::Function")
         roles = {name: function["Role"] for name, function in functions.items()}
@@ -456,6 +471,7 @@ class Refusals(unittest.TestCase, Refusing):
             *((usual | {"KeyRetentionDays": days}, "a whole number of days") for days in ("14.0", "014", "60d", "")),
             (usual | {"KeyRetentionDays": "14"}, "DeadLetterRetentionDays to 10"),
             (usual | {"AlarmTopicArn": "alarms"}, "SNS topic"),
+            (usual | {"AlarmTopicArn": ""}, "or to none"),
             (usual | {"PublishTo": "invoices"}, "ARNs of SQS queues"),
             (usual | {"PublishTo": OUTGOING[0]}, "ReachesSqs to true"),
             (usual | {"InboxSchema": "pg_inbox"}, "not with pg_"),

@@ -145,8 +145,6 @@ def rights():
         "retryPause": [it for it in actions(sending, "ConsumerRole", "queue") if it not in reading("sqs", "queue")],
         "discardedRecords": reading("kinesis", "discarded-records"),
         "outbox": actions(sending, "ConsumerRole", "outbox"),
-        "operateDeadLetters": actions(sending, "OperateRole", "queues"),
-        "operateQueue": actions(sending, "OperateRole", "queues", 1),
         # template.yaml has no inbox on DynamoDB.
         "readKeys": ["dynamodb:BatchGetItem"],
         "writeKeys": ["dynamodb:PutItem"],
@@ -166,6 +164,7 @@ def defaults():
         "timeout": int(properties["ConsumerFunction"]["Timeout"]),
         "memory": properties["ConsumerFunction"]["MemorySize"],
         "batchSize": int(properties["ConsumerFunctionMessages"]["BatchSize"]),
+        "fifoBatchSize": int(stack("fifo")["ConsumerFunctionMessages"]["Properties"]["BatchSize"]),
         "maximumConcurrency": int(properties["ConsumerFunctionMessages"]["ScalingConfig"]["MaximumConcurrency"]),
         "visibilityTimeout": properties["Queue"]["VisibilityTimeout"],
         # New queues get an even number. At an odd last receive, one duplicate can keep the rest of its batch from starting.

@@ -52,6 +52,13 @@ resource "aws_iam_role_policy" "function" {
     Version = "2012-10-17"
     Statement = concat(
       [{ Effect = "Allow", Action = var.shared.log_actions, Resource = "${aws_cloudwatch_log_group.function.arn}:*" }],
+      # Source: Amazon CloudWatch Logs User Guide, "Encrypt log data in CloudWatch Logs using AWS Key Management Service".
+      [for key in var.shared.log_key_arn[*] : {
+        Effect    = "Allow"
+        Action    = ["kms:Decrypt", "kms:DescribeKey", "kms:Encrypt", "kms:GenerateDataKey*", "kms:ReEncrypt*"]
+        Resource  = key
+        Condition = { StringLike = { "kms:ViaService" = "logs.*" } }
+      }],
       var.shared.statements,
       var.statements,
     )

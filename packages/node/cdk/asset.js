@@ -16,14 +16,14 @@ const { createRequire } = builtin('node:module');
 const PACKAGE = path.dirname(__dirname);
 const DRIVERS = ['pg', 'postgres'];
 
-/** @param {object} options */
+/** @param {string} options Source code. */
 const entryWith = (options) => `const { migrateHandler, pruneHandler } = require('lambda-inbox/functions');
 
-exports.migrate = migrateHandler(${JSON.stringify(options)});
+exports.migrate = migrateHandler(${options});
 exports.prune = pruneHandler();
 `;
 
-/** @type {(migrateOptions: object) => Code} */
+/** @type {(migrateOptions: string) => Code} */
 function codeAsset(migrateOptions) {
   const entry = entryWith(migrateOptions);
   const driver = findDriver();

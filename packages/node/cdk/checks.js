@@ -202,7 +202,7 @@ function* roleLogin({ props }) {
 
 /** @type {Rule} */
 function* alarms({ props, source }, scope) {
-  if (!props.alarmTopic) yield { code: 'no-alarm-topic', warning: 'The alarms will not notify anyone. Set the prop alarmTopic.' };
+  if (!props.alarmTopic) yield { code: 'no-alarm-topic', error: 'The alarms will not notify anyone. Set the prop alarmTopic.' };
   // Lambda takes a line of metrics for one of the level INFO.
   const level = propertyOf(unqualified(props.function), 'LoggingConfig')?.applicationLogLevel;
   if (['WARN', 'ERROR', 'FATAL'].includes(level)) {

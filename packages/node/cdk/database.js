@@ -107,7 +107,7 @@ function waitFor(tables, { prerequisites, vpcConfig }) {
   const textOf = (value) => JSON.stringify(tables.stack.resolve(value));
   /** @param {CfnResource} it */
   const isNeeded = (it) => {
-    if (it instanceof ec2.CfnVPCEndpoint) return /\.(s3|secretsmanager)"/.test(textOf(it.serviceName));
+    if (it instanceof ec2.CfnVPCEndpoint) return /\.(s3|secretsmanager|sqs|sns)"/.test(textOf(it.serviceName));
     if (clientOf(it)) return textOf(vpcConfig?.securityGroupIds ?? []).includes(textOf(clientOf(it)));
     return it.cfnResourceType === 'AWS::RDS::DBInstance';
   };

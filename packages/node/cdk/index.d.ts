@@ -37,7 +37,7 @@ export interface InboxConsumerProps {
    */
   readonly queue?: IQueue;
   /**
-   * The dead-letter queue of an imported queue, used for its alarm and for redrives.
+   * The dead-letter queue of an imported queue, used for its alarm.
    * @default - the dead-letter queue of `queue`, if your app defines it
    */
   readonly deadLetterQueue?: IQueue;
@@ -48,8 +48,8 @@ export interface InboxConsumerProps {
   /**
    * Options for the event source mapping. A FIFO queue allows a `batchSize` of at most 10, unless you set `provisionedPollerConfig`.
    * Changing a stream's `startingPosition` replaces the mapping.
-   * @default - `batchSize` is 10. For a queue, `maxConcurrency` is 10, and a larger batch gets a one-second `maxBatchingWindow`.
-   * A stream starts at its oldest record.
+   * @default - `batchSize` is 10, or 1 on a FIFO queue. For a queue, `maxConcurrency` is 10, and a larger batch gets a one-second
+   * `maxBatchingWindow`. A stream starts at its oldest record.
    */
   readonly mapping?: MappingOptions;
   /**
@@ -102,15 +102,15 @@ export interface InboxConsumerProps {
   readonly databaseRoles?: string[];
   /**
    * An SQL script for your own tables, which runs after the inbox migrations. It must be idempotent, because it runs again whenever the
-   * script or the migrations change. Do not include passwords: the script is stored in the migrate function's code, or in the template if it
-   * contains CDK tokens. Tokens also enable `sqlFromEvent`.
+   * script or the migrations change. Do not include passwords: the script is stored in the migrate function's code, and the values of any CDK
+   * tokens in its environment, which Lambda limits to 4 KB. With `sqlFromEvent`, a script with tokens is sent in the event instead.
    * @default - none
    */
   readonly sql?: string;
   /**
    * Whether `migrateFunction` also runs a script passed in its event, as `{"sql": "..."}`. Anyone who can invoke the function can then run
    * any SQL as the owner of the tables.
-   * @default - false, unless `sql` contains tokens
+   * @default false
    */
   readonly sqlFromEvent?: boolean;
 
@@ -139,12 +139,13 @@ export interface InboxConsumerProps {
   /**
    * The queues and topics that your handler publishes to through the outbox. Your function gets permission to send to them, and the prune
    * function sends any remaining messages every minute. If you only have an ARN, import it with `Queue.fromQueueArn` or `Topic.fromTopicArn`.
+   * The deployment fails if the network has no route to them.
    * @default - none
    */
   readonly publishTo?: Destination[];
   /**
    * The SNS topic that the alarms notify. If your app defines a policy or a KMS key for the topic, the construct grants CloudWatch access.
-   * @default - no notifications, with a warning
+   * @default - synth fails, unless you choose no notifications with `accept: ['no-alarm-topic']`
    */
   readonly alarmTopic?: ITopic;
   /**

@@ -2,7 +2,7 @@
 
 // `lambda-inbox/cdk`: all that a consumer needs around its function. See index.d.ts.
 
-const { CfnResource, Lazy, RemovalPolicy, Stack, Token } = require('aws-cdk-lib');
+const { CfnResource, Lazy, RemovalPolicy, Stack } = require('aws-cdk-lib');
 const { Construct } = require('constructs');
 const { checkConsumer } = require('../core/key/key');
 const { addAlarms } = require('./alarms');
@@ -17,7 +17,8 @@ const { explainToNag } = require('./nag');
 const { addPoisonRetry } = require('./poison-retry');
 const { propertyOf, resourceOf, unqualified } = require('./resource');
 const { retentionOf, show } = require('./retention');
-const { addConsumerRights, arnOf, grantOperating, grantSecret, grantSending } = require('./rights');
+const { addConsumerRights, arnOf, grantSecret, grantSending } = require('./rights');
+const { scriptOf } = require('./script');
 const { sourceOf } = require('./source');
 const { enable } = require('./variables');
 
@@ -57,20 +58,20 @@ class InboxConsumer extends Construct {
     const database = databaseOf(this, props);
     this.#secret = database.secret;
     const retention = retentionOf(source, props);
-    // Only CloudFormation knows the values of tokens, so a script that has some must come in its event.
-    const hasTokens = Token.isUnresolved(props.sql);
-    const { sqlFromEvent = hasTokens } = props;
-    if (typeof sqlFromEvent !== 'boolean') throw new TypeError('sqlFromEvent must be true or false');
-    if (hasTokens && !sqlFromEvent) throw new TypeError('sqlFromEvent cannot be false if sql has tokens: remove the prop or the tokens');
-    const asset = codeAsset(hasTokens ? {} : { sql: props.sql, sqlFromEvent });
     const { publishTo = [] } = props;
+    const script = scriptOf(props);
+    const asset = codeAsset(script.options);
+    const destinations = { LAMBDA_INBOX_PUBLISH_TO: publishTo.map(arnOf).join(',') };
 
     this.migrateFunction = addFunction(this, 'Migrate', database, nodeCode(asset, 'migrate'), defaults.migrateTimeout, {
       LAMBDA_INBOX_CONSUMER_ROLES: props.databaseRoles?.join(','),
+      ...destinations,
+      ...script.variables,
     });
     this.tables = addTables(this, this.migrateFunction, database, {
       Roles: props.databaseRoles,
-      Sql: hasTokens ? props.sql : undefined,
+      PublishTo: destinations.LAMBDA_INBOX_PUBLISH_TO || undefined,
+      ...script.properties,
     });
 
     addPoisonRetry(props);
@@ -89,7 +90,7 @@ class InboxConsumer extends Construct {
     this.pruneFunction = addFunction(this, 'Prune', database, nodeCode(asset, 'prune'), defaults.pruneTimeout, {
       ...keys,
       LAMBDA_INBOX_SOURCE_RETENTION: Lazy.uncachedString({ produce: () => show(retention.source()) }),
-      LAMBDA_INBOX_PUBLISH_TO: publishTo.map(arnOf).join(','),
+      ...destinations,
     });
     this.pruneFunction.node.addDependency(this.tables);
     grantSending(this.pruneFunction, publishTo);
@@ -97,7 +98,6 @@ class InboxConsumer extends Construct {
 
     if (props.operateZip) {
       this.operateFunction = addFunction(this, 'Operate', database, zipCode(props.operateZip), defaults.operateTimeout, keys);
-      grantOperating(this.operateFunction, source);
       grantSending(this.operateFunction, publishTo);
     }
 
@@ -133,7 +133,7 @@ function addTables(scope, migrate, database, properties) {
     properties: {
       ServiceToken: migrate.functionArn,
       ServiceTimeout: 2 * defaults.migrateTimeout,
-      // The key has the hash of the code, and so of the migrations and of a script without tokens.
+      // The key has the hash of the code, and so of the migrations and of the script.
       Build: propertyOf(migrate, 'Code').s3Key,
       Database: database.place,
       ...properties,

@@ -28,7 +28,8 @@ function addMapping(scope, { function: target, mapping: options = {} }, source, 
   }
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
   const mapping = new lambda.EventSourceMapping(Stack.of(target) === Stack.of(scope) ? target : scope, id, {
-    batchSize: defaults.batchSize,
+    // On a FIFO queue, a failing message would take the rest of its group's batch to the dead-letter queue.
+    batchSize: source.kind === 'fifo' ? defaults.fifoBatchSize : defaults.batchSize,
     ...(source.queue ? queueDefaults(source, options) : streamDefaults(scope, source, options, rights)),
     ...given,
     target,

@@ -84,14 +84,6 @@ function grantSending(sender, destinations) {
   for (const it of destinations) allowKey(sender, 'queueArn' in it ? it.encryptionMasterKey : it.masterKey, SENDER_KEY_ACTIONS);
 }
 
-/** @type {(operate: iam.IGrantable, source: Source) => void} */
-function grantOperating(operate, { queue, deadLetters }) {
-  if (queue) allow(operate, rights.operateQueue, [queue.queueArn]);
-  if (deadLetters) allow(operate, rights.operateDeadLetters, [deadLetters.queueArn]);
-  allowKey(operate, queue?.encryptionMasterKey, SENDER_KEY_ACTIONS);
-  allowKey(operate, deadLetters?.encryptionMasterKey, ['kms:Decrypt']);
-}
-
 /** @type {(destination: Destination) => string} */
 function arnOf(destination) {
   const { queueArn, topicArn } = /** @type {any} */ (destination);
@@ -112,4 +104,4 @@ function allow(grantee, actions, resources, conditions) {
   grantee.grantPrincipal.addToPrincipalPolicy(new iam.PolicyStatement({ actions, resources, conditions }));
 }
 
-module.exports = { addConsumerRights, arnOf, grantDiscarding, grantEffects, grantKeys, grantOperating, grantRunning, grantSecret, grantSending };
+module.exports = { addConsumerRights, arnOf, grantDiscarding, grantEffects, grantKeys, grantRunning, grantSecret, grantSending };
