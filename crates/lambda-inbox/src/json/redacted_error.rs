@@ -23,6 +23,10 @@ const GENERIC_PROBLEM: &str = "a value does not match the handler's type";
 pub(crate) fn describe_error<T: DeserializeOwned>(body: &str, error: &serde_json::Error) -> String {
     match error.classify() {
         Category::Eof => "the text ends too early".to_owned(),
+        // serde_json reports its limit as a syntax error, and has no code for it.
+        Category::Syntax if error.to_string().starts_with("recursion limit exceeded") => {
+            "nested too deeply (the limit is 127 levels)".to_owned()
+        }
         Category::Syntax | Category::Io => "not valid JSON".to_owned(),
         Category::Data => {
             let error_of = |value| T::deserialize(RedactingDeserializer(value)).err();
@@ -30,7 +34,7 @@ pub(crate) fn describe_error<T: DeserializeOwned>(body: &str, error: &serde_json
                 return GENERIC_PROBLEM.to_owned();
             };
             let problem_of = |value| error_of(value).map(|error| error.problem);
-            let path = invalid_field::find(body, &error.problem, &problem_of);
+            let path = invalid_field::find(body, &problem_of);
             match path.len() > error.fields.len() {
                 true => format!("field `{}`: {}", path.join("."), error.problem),
                 false => error.to_string(),
@@ -311,7 +315,7 @@ mod tests {
         for (body, expected) in [
             (
                 r#"{"type":"secret","id":1}"#,
-                "field `type`: expected one of `confirmed`, `cancelled`",
+                "expected one of `confirmed`, `cancelled`",
             ),
             (
                 r#"{"type":"confirmed","id":"gift, expected secret at line 3"}"#,
@@ -333,12 +337,8 @@ mod tests {
         #[serde(tag = "action")]
         #[expect(dead_code, reason = "only its decoding matters")]
         enum Change {
-            Placed {
-                order: Order,
-                tip: Option<u64>,
-                #[serde(flatten)]
-                others: HashMap<String, u64>,
-            },
+            Reset,
+            Placed { order: Order, tip: Option<u64> },
         }
         for (fields, expected) in [
             (r#""order":{"amount":"secret"}"#, "field `order.amount`: "),
@@ -347,11 +347,35 @@ mod tests {
                 r#""order":{"amount":1,"prices":{"secret":null}}"#,
                 "field `order.prices`: ",
             ),
-            (r#""order":{"amount":1},"secret":"4111""#, ""),
         ] {
             let body = format!(r#"{{"action":"Placed",{fields}}}"#);
             assert_eq!(why::<Change>(&body), format!("{expected}expected u64"));
         }
+
+        #[derive(Debug, Deserialize)]
+        #[expect(dead_code, reason = "only its decoding matters")]
+        struct Numbered {
+            a: u64,
+            #[serde(flatten)]
+            order: Order,
+            #[serde(flatten)]
+            others: HashMap<String, u64>,
+        }
+        for (body, expected) in [
+            (r#"{"a":1,"amount":"1"}"#, "field `amount`: expected u64"),
+            (r#"{"a":1}"#, "field `amount` is missing"),
+            (r#"{"a":1,"amount":1,"secret":"1"}"#, "expected u64"),
+        ] {
+            assert_eq!(why::<Numbered>(body), expected);
+        }
+    }
+
+    #[test]
+    fn json_that_is_nested_too_deeply_is_not_called_invalid() {
+        let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
+        assert!(serde_json::from_str::<Value>(&nested(127)).is_ok());
+        let expected = "nested too deeply (the limit is 127 levels)";
+        assert_eq!(why::<Value>(&nested(128)), expected);
     }
 
     #[test]
