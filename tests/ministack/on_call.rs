@@ -117,7 +117,7 @@ async fn the_first_command_shows_both_causes_and_who_is_affected() {
     fix.execute(&mut bank.connection).await.unwrap();
     assert!(redrive("--yes").await.contains("5 redriven"));
     drain(&queue, &mut consumer).await;
-    assert_eq!(bank.count("SELECT count(*) FROM invoice").await, 5);
+    assert_eq!(bank.count("invoice").await, 5);
     let text = redrive("--dry-run").await;
     assert!(
         text.contains("2 failed: ") && !text.contains("small_invoices"),

@@ -1,7 +1,9 @@
 //! What people ask, and the prune.
 
 use crate::tables::{Tables, id};
-use lambda_inbox_store::inspect::{Count, examine, explain, failures, forget, status};
+use lambda_inbox_store::inspect::{
+    Count, examine, explain, failures, forget, last_failures, status,
+};
 use lambda_inbox_store::{Consumer, Pruner, Retention, Schema};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -17,6 +19,15 @@ pub(crate) async fn about_one_message(tables: &mut Tables) {
     let (schema, rows) = (&Schema::default(), tables.rows);
     let hour = rows / 2 / 96;
     let log = ("inbox_failure", 2 * rows);
+    // Each lookup reads a few index pages.
+    let per_message = [("inbox", 5 * 100), ("inbox_failure", 5 * 100)];
+    tables
+        .measure("last failures", &per_message, async |connection| {
+            let ids = Vec::from_iter((1..=100).map(|number| format!("payments-{number}")));
+            let found = last_failures(connection, schema, &ids, LIMIT).await;
+            assert_eq!(found.unwrap().len(), 100);
+        })
+        .await;
     tables
         .measure("explain a key", &[log], async |connection| {
             for (consumer, keys) in [(None, 2), (Some("payments"), 1)] {

@@ -87,8 +87,8 @@ impl Tables {
                SELECT '{consumer}', 'sqs', id, 'delivery-' || n, at, decode('00', 'hex') FROM made; \
              INSERT INTO inbox_by_time (consumer, source, message_id, sent_at, processed_at, fingerprint) \
                SELECT 'timed-{consumer}', 'sqs', id, at, at, decode('00', 'hex') FROM made; \
-             INSERT INTO inbox_failure (failed_at, consumer, source, message_id, outcome, error, receive_count) \
-               SELECT at, '{consumer}', 'sqs', id, 'failed', 'no stock', 1 FROM made; \
+             INSERT INTO inbox_failure (failed_at, consumer, source, message_id, transport_message_id, outcome, error, receive_count) \
+               SELECT at, '{consumer}', 'sqs', id, '{consumer}-' || n, 'failed', 'no stock', 1 FROM made; \
              INSERT INTO outbox (id, destination, body, attributes, delay_seconds, published_at, due_at, group_id, status, done_at) \
                SELECT md5('{consumer}' || n)::uuid, 'orders.fifo', '', '{{}}', 0, at, at, {outbox} FROM made"
         ))
