@@ -1,12 +1,15 @@
 """An existing project without a schema.sql, deployed with the template, the dependency lines and the snippets of the guide."""
 
-import re
 import subprocess
 import sys
 import zipfile
 
 from harness import ROOT, Case, aws, outputs_of
 from project import IS_ARM, TARGET, Project, repository
+
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
 
 ARCHITECTURE = "arm64" if IS_ARM else "x86_64"
 PYTHON_HANDLER = """
@@ -28,13 +31,7 @@ export const handler = createInbox('orders', new pg.Pool(databaseConfig()), { ke
 """
 
 
-def migrate_snippet(language: str) -> str:
-    (snippet,) = re.findall(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/guide/deploying.md").read_text())
-    return snippet
-
-
-def dependency_line(file: str) -> str:
-    (line,) = re.findall(rf"\| `{file}` \| `(.*)` \|", (ROOT / "docs/guide/deploy-with-sam.md").read_text())
+def with_our_url(line: str) -> str:
     return line.replace("URL", repository())
 
 
@@ -70,14 +67,14 @@ class Existing(Case):
         return outputs
 
     def test_python_without_the_operate_function(self):
-        requirements = f"{dependency_line('requirements.txt')}\npsycopg[binary]\n"
-        sources = {"app.py": PYTHON_HANDLER, "operations.py": migrate_snippet("python"), "requirements.txt": requirements}
+        requirements = f"{with_our_url(marked('dependency-python'))}\npsycopg[binary]\n"
+        sources = {"app.py": PYTHON_HANDLER, "operations.py": marked("migrate-function-python"), "requirements.txt": requirements}
         project = self.build("python", "python{}.{}".format(*sys.version_info), sources)
         self.assertNotIn("OperateFunctionName", self.deploy_and_verify(project))
 
     def test_node_with_the_operate_function(self):
-        manifest = f'{{"name": "orders", "version": "1.0.0", "dependencies": {{{dependency_line("package.json")}, "pg": "^8"}}}}'
-        sources = {"app.mjs": NODE_HANDLER, "operations.mjs": migrate_snippet("ts"), "package.json": manifest}
+        manifest = f'{{"name": "orders", "version": "1.0.0", "dependencies": {{{with_our_url(marked("dependency-node"))}, "pg": "^8"}}}}'
+        sources = {"app.mjs": NODE_HANDLER, "operations.mjs": marked("migrate-function-ts"), "package.json": manifest}
         project = self.build("typescript", "nodejs24.x", sources)
         project.run(f"strip -o operate/bootstrap '{TARGET}/debug/lambda-inbox-operate'")
         function = self.deploy_and_verify(project, Operate=ARCHITECTURE)["OperateFunctionName"]
@@ -87,7 +84,7 @@ class Existing(Case):
     def test_the_rust_snippet_creates_the_tables(self):
         # It is linked with the workspace's build, which saves compiling the dependencies again.
         project = Project("rust", "git", self.addCleanup)
-        (project.folder / "migrate.rs").write_text(migrate_snippet("rust"))
+        (project.folder / "migrate.rs").write_text(marked("migrate-function-rust"))
         library = max(TARGET.glob("debug/deps/liblambda_inbox_functions-*.rlib"), key=lambda path: path.stat().st_mtime)
         libraries = f"-L 'dependency={library.parent}' --extern 'lambda_inbox_functions={library}'"
         project.run(f"rustc --edition 2024 -C strip=symbols {libraries} -o bootstrap migrate.rs")

@@ -4,19 +4,18 @@ The commands come from the page. Only the test itself connects to the database, 
 """
 
 import json
-import re
 import socket
 import subprocess
-import textwrap
+import sys
 
 from harness import ROOT, Case, aws, is_empty, outputs_of, payment, send_to_queue
 from project import IS_ARM, TARGET, Project
 from reader import Reader
 
-PAGES = "".join((ROOT / "docs" / page).read_text() for page in ("guide/operating.md", "runbooks/fifo-outage.md"))
-SECTIONS = dict(it.split("\n", 1) for it in re.split(r"(?m)^#+ ", PAGES)[1:])
-# A block of bash, or code in a sentence.
-COMMAND = re.compile(r"(?s)```bash\n(.*?)```|```.*?```|`(.*?)`")
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
+
 # MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
 # ignores AWS_ENDPOINT_URL.
 AWS_FOR_THE_EMULATOR = r"""
@@ -46,22 +45,11 @@ class Engineer:
     def __init__(self, project: Project):
         self.project, self.shell = project, Reader(project, {})
         self.shell.type(AWS_FOR_THE_EMULATOR)
-        self.run("Set up your shell", "describe-stacks", {"payments": project.name})
-        self.run("Set up your shell", "via=")
+        self.run(marked("shell-outputs"), {"payments": project.name})
+        self.run(marked("shell-setup"))
 
-    def section_of(self, alarm: str) -> str:
-        """The heading that the deployed alarm's description names."""
-        alarms = aws("cloudwatch").get_paginator("describe_alarms").paginate().search("MetricAlarms")
-        (found,) = (it for it in alarms if it["AlarmName"].startswith(self.project.name) and f"-{alarm}-" in it["AlarmName"])
-        (heading,) = re.findall(r'See "([^"]+)" in lambda-inbox.s docs/guide/operating\.md', found["AlarmDescription"])
-        return heading
-
-    def run(self, section: str, words: str, changes: dict[str, str] | None = None) -> str:
-        """Types the section's only command that contains `words`. Returns its standard output."""
-        commands = {textwrap.dedent(block or span) for block, span in COMMAND.findall(SECTIONS[section])}
-        found = [it for it in commands if words in it]
-        assert len(found) == 1, f'"{section}" has {len(found)} commands with `{words}`'
-        command = found[0]
+    def run(self, command: str, changes: dict[str, str] | None = None) -> str:
+        """Types a command of the manual. Returns its standard output."""
         for said, typed in (changes or {}).items():
             assert said in command, f"`{command}` has no `{said}`"
             command = command.replace(said, typed)
@@ -90,27 +78,27 @@ class Operate(Case):
         self.deploy(project)
         engineer, consumer = self.engineer(project), self.outputs["ConsumerFunctionName"]
         project.database.query("ALTER TABLE payment ADD position bigserial")
-        engineer.run("Pause and resume", "--no-enabled")
-        self.wait_for(consumer, "The pause", lambda: engineer.run("Pause and resume", "--query State") == "Disabled\n")
+        engineer.run(marked("pause"))
+        self.wait_for(consumer, "The pause", lambda: engineer.run(marked("mapping-state")) == "Disabled\n")
         before = self.fifo_settings()
         keys = self.leave_a_backlog_as_an_outage_does()
         self.assertEqual(project.database.query("SELECT id FROM payment"), [(keys[0],)])
-        self.assertIn('Messages": "10"', engineer.run("Before you start", 'waiting "$DeadLetterQueueUrl"'))
-        self.assertIn("mentions it", engineer.run("Find the cause", "inboxctl explain", {"order-7": keys[3]}))
-        engineer.run("Before you start", "started=")
+        self.assertIn('Messages": "10"', engineer.run(marked("fifo-count-dlq")))
+        self.assertIn("mentions it", engineer.run(marked("explain"), {"order-7": keys[3]}))
+        engineer.run(marked("fifo-start"))
 
-        for words in "attribute()", "put-role-policy", "create-event-source-mapping":
-            engineer.run("Process the DLQ", words)
+        for command in marked("fifo-prepare"), marked("fifo-add-policy"), marked("fifo-add-mapping"):
+            engineer.run(command)
         self.assert_lambda_could_read_the_dlq()
-        self.wait_for(consumer, "An empty DLQ", lambda: engineer.run("Process the DLQ", "waiting").count('"0"') == 2)
-        engineer.run("Process the DLQ", "delete-event-source-mapping")
-        self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run("Process the DLQ", "list-event-source"))
-        engineer.run("Process the DLQ", "delete-role-policy")
-        engineer.run("Resume", "policy=")
-        engineer.run("Resume", " --enabled")
-        self.wait_for(consumer, "An empty queue", lambda: engineer.run("Resume", "waiting").count('"0"') == 2)
-        engineer.run("Resume", "--arg p")
-        self.assertEqual(json.loads(engineer.run("Resume", "filter-log-events")), {"processed": 14, "duplicates": 1})
+        self.wait_for(consumer, "An empty DLQ", lambda: engineer.run(marked("fifo-wait-for-dlq")).count('"0"') == 2)
+        engineer.run(marked("fifo-delete-mapping"))
+        self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run(marked("fifo-list-mappings")))
+        engineer.run(marked("fifo-delete-policy"))
+        engineer.run(marked("fifo-restore-policy"))
+        engineer.run(marked("fifo-resume"))
+        self.wait_for(consumer, "An empty queue", lambda: engineer.run(marked("fifo-wait-for-queue")).count('"0"') == 2)
+        engineer.run(marked("fifo-check-policy"))
+        self.assertEqual(json.loads(engineer.run(marked("fifo-count-outcomes"))), {"processed": 14, "duplicates": 1})
 
         self.assertEqual([key for (key,) in project.database.query("SELECT id FROM payment ORDER BY position")], keys)
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
@@ -176,30 +164,29 @@ class Operate(Case):
         can_explain = "OperateFunctionName" in self.outputs
         message_id = self.fill_the_dlq(engineer.project, key, earlier)
 
-        section = engineer.section_of("DeadLettersAlarm")
-        redrive = "--key message-id" if can_explain else "--key other"
-        preview = engineer.run(section, redrive)
+        redrive = marked("redrive-message-id") if can_explain else marked("redrive-other-key")
+        preview = engineer.run(redrive)
         self.assertIn("2 would be redriven", preview)
         self.assertRegex(preview, f"(?s)1 failed: .*accounts_are_frozen.*example: {key}" if can_explain else "2 reason not looked up")
-        self.assertRegex(engineer.run("Find the cause", "logs "), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
+        self.assertRegex(engineer.run(marked("search-log")), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
         if can_explain:
-            explained = engineer.run("Find the cause", "inboxctl explain", {"order-7": key})
+            explained = engineer.run(marked("explain"), {"order-7": key})
             self.assertIn(f"The inbox has no key {key}.", explained)
             self.assertIn(f"the message {message_id} mentions it", explained)
 
-        engineer.run("Pause and resume", "--no-enabled")
-        self.wait_for(consumer, "The pause", lambda: engineer.run("Pause and resume", "--query State") == "Disabled\n")
+        engineer.run(marked("pause"))
+        self.wait_for(consumer, "The pause", lambda: engineer.run(marked("mapping-state")) == "Disabled\n")
         query("ALTER TABLE payment DROP CONSTRAINT accounts_are_frozen")
-        engineer.run("Pause and resume", " --enabled")
-        self.assertIn(" 0 failed", engineer.run("Pause and resume", "inboxctl verify", {"verify": "verify --yes"}))
+        engineer.run(marked("resume"))
+        self.assertIn(" 0 failed", engineer.run(marked("operate-inboxctl-verify"), {"verify": "verify --yes"}))
 
         self.assertEqual(query("SELECT FROM payment WHERE id = %s", key), [])
-        engineer.run(section, redrive, {"--dry-run": "--yes"})
+        engineer.run(redrive, {"--dry-run": "--yes"})
         self.wait_for(consumer, "The processing of the redriven messages", lambda: is_empty(self.arn("QueueUrl")))
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
         self.assertEqual(query("SELECT id FROM payment WHERE id IN (%s, %s) ORDER BY id", earlier, key), [(earlier,), (key,)])
         if can_explain:
-            explained = engineer.run("Find the cause", "inboxctl explain", {"order-7": key})
+            explained = engineer.run(marked("explain"), {"order-7": key})
             self.assertIn(f"was processed by {engineer.project.name}", explained)
 
     def fill_the_dlq(self, project: Project, key: str, earlier: str) -> str:
@@ -227,23 +214,21 @@ class Operate(Case):
         engineer.project.database.query("SELECT lambda_inbox.publish(%s, 'paid')", destination)
         self.invoke(prune, {"relay": {}})
 
-        section = engineer.section_of("OutboxAlarm")
-        self.assertRegex(engineer.run(section, "inboxctl outbox $via"), f"{name}: .*(QueueDoesNotExist|NonExistentQueue)")
-        self.assertIn("Outbox: 1 to send", engineer.run(section, "inboxctl status"))
+        self.assertRegex(engineer.run(marked("outbox-list")), f"{name}: .*(QueueDoesNotExist|NonExistentQueue)")
+        self.assertIn("Outbox: 1 to send", engineer.run(marked("outbox-status")))
         receipts = aws("sqs").create_queue(QueueName=name)["QueueUrl"]
-        engineer.run(section, "--retry-all")
-        self.assertNotIn("Outbox", engineer.run(section, "inboxctl status"))
+        engineer.run(marked("outbox-retry"))
+        self.assertNotIn("Outbox", engineer.run(marked("outbox-status")))
         self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
 
     def the_prunes_schedule_is_checked(self, engineer: Engineer):
-        section = engineer.section_of("PruneNotFinishedAlarm")
-        self.assertIn('"finished": true', engineer.run(section, "aws lambda invoke"))
-        rule, _, state = engineer.run(section, "describe-rule").partition("\t")
+        self.assertIn('"finished": true', engineer.run(marked("prune-invoke")))
+        rule, _, state = engineer.run(marked("prune-describe-rule")).partition("\t")
         self.assertEqual(state, "rate(1 hour)\tENABLED\n")
         aws("events").disable_rule(Name=rule)
-        self.assertIn("DISABLED", engineer.run(section, "describe-rule"))
-        engineer.run(section, "enable-rule", {"RULE": rule})
-        self.assertIn("ENABLED", engineer.run(section, "describe-rule"))
+        self.assertIn("DISABLED", engineer.run(marked("prune-describe-rule")))
+        engineer.run(marked("prune-enable-rule"), {"RULE": rule})
+        self.assertIn("ENABLED", engineer.run(marked("prune-describe-rule")))
 
     def generate(self, language: str, source: str = "sqs") -> Project:
         project = Project(language, "git", self.addCleanup)

@@ -1,21 +1,26 @@
 """The Terraform module and the projects that `init` writes for it. All runs with OpenTofu, and some also with Terraform if that is installed."""
 
 import functools
+import hashlib
 import http.server
 import itertools
-import hashlib
 import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import threading
 import unittest
 
 from harness import ROOT, Case, Project, aws
 from project import IS_ARM, TARGET, repository
+
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
 
 FILES = ROOT / "tests/deploy/terraform"
 MODULE = ROOT / "deploy/terraform"
@@ -173,8 +178,8 @@ class Files(unittest.TestCase):
         run(ROOT, tofu(), "fmt", "-check", "-diff", "-recursive", MODULE, FILES)
 
     def test_the_guides_samples_can_be_planned(self):
-        page = (ROOT / "docs/guide/deploy-with-terraform.md").read_text()
-        on_postgres, dynamodb_arguments, environment = re.findall(r"```hcl\n(.*?)```", page, re.DOTALL)
+        on_postgres, dynamodb_arguments = marked("terraform-postgres"), marked("terraform-dynamodb")
+        environment = marked("terraform-environment")
         on_postgres = on_postgres.replace("URL", repository()).replace("COMMIT", run(ROOT, "git", "rev-parse", "HEAD").strip())
         on_dynamodb = re.sub(r"  (database|migrate|prune) .*\n", "", on_postgres).removesuffix("}\n") + dynamodb_arguments + "}\n"
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))

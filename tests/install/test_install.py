@@ -7,15 +7,19 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/manual"))
+
+from marked import marked
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 VERSION = subprocess.check_output([ROOT / "scripts/dev/version"], text=True).strip()
 README = (ROOT / "README.md").read_text()
-GUIDE = (ROOT / "docs/guide/installing.md").read_text()
 ADDRESS = re.search("export INBOX_REPO=.*", README)[0]
 COMMANDS = {"Node": "npx --no-install lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "../clone/scripts/quickstart"}
 SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
@@ -33,7 +37,7 @@ def quickstart(language):
 
 def install_lines(what):
     """From git, and from a package."""
-    tables = GUIDE.partition("## From git")[2].partition("## The tables")[0]
+    tables = marked("install-from-git") + marked("install-from-packages")
     return re.findall(rf"^\| \[?{what}\b.*`(.*)` \|$", tables, re.MULTILINE)
 
 
@@ -116,7 +120,7 @@ class Install(unittest.TestCase):
         self.books_once(
             "Rust",
             *with_inboxctl(f"python3 -m venv .venv && . .venv/bin/activate && {wheel}"),
-            (install_lines("Rust")[0], re.search(r"mkdir -p \.cargo[^`]*", GUIDE)[0]),
+            (install_lines("Rust")[0], marked("install-crates")),
         )
 
     def test_inboxctl_from_its_package_for_npm(self):

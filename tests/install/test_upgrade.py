@@ -4,14 +4,19 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
 
 from test_install import ROOT, TARGET, VERSION, install_lines
 
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
+
 RELEASE, LATEST = subprocess.check_output(["git", "rev-parse", "045569ac", "HEAD"], cwd=ROOT, text=True).split()
-UPGRADE = dict(re.findall(r"^\| (\w+) \| `(.*)` \|$", (ROOT / "docs/upgrading.md").read_text(), re.MULTILINE))
+UPGRADE = dict(re.findall(r"^\| (\w+) \| `(.*)` \|$", marked("upgrade-commands"), re.MULTILINE))
 
 
 def modules(package):

@@ -4,13 +4,14 @@ import re
 import sys
 
 from project import ROOT, TARGET
-from test_existing import MANUAL, Case, block_with
+from test_existing import Case
 
-sys.path.append(str(ROOT / "tests/template"))
+sys.path += [str(ROOT / "tests/template"), str(ROOT / "tests/manual")]
 
 import manual_edits
+from marked import marked
 
-SECTION = MANUAL.partition("## A CDK app")[2]
+TABLES = marked("localstack-cdk-build") + marked("localstack-cdk-test")
 USERS_CREDENTIALS = "export AWS_PROFILE=production AWS_SESSION_TOKEN=production AWS_SHARED_CREDENTIALS_FILE=production"
 REFUSE_CREDENTIALS = "if (Object.values(process.env).includes('production')) throw new Error('the app sees the credentials');"
 # CDK deletes the code of this bucket's custom resource when it exits.
@@ -22,12 +23,12 @@ class GeneratedCdk(Case):
         self.use_deployed_runtimes()
         self.shell(f"node {ROOT}/packages/node/cli/main.js init shop --tool cdk --language {language.lower()} --from {ROOT}")
         self.folder /= "shop"
-        self.assertIn('"A CDK app"', (self.folder / "README.md").read_text())
+        self.assertIn("docs/guide/localstack.md", (self.folder / "README.md").read_text())
         if with_manual_edits:
             manual_edits.make_all(self.folder, language.lower())
         self.write({"app.ts": (self.folder / "app.ts").read_text() + REFUSE_CREDENTIALS + BUCKET})
-        build, test = re.findall(rf"(?m)^\| {language}.*? \| `(.*)` \|", SECTION)
-        self.assertIn("1 passed", self.shell("\n".join([USERS_CREDENTIALS, setup, build, block_with("cdk synth"), test])))
+        build, test = re.findall(rf"(?m)^\| {language}.*? \| `(.*)` \|", TABLES)
+        self.assertIn("1 passed", self.shell("\n".join([USERS_CREDENTIALS, setup, build, marked("localstack-cdk-synth"), test])))
         self.assertFalse((self.folder / "cdk.context.json").exists())
 
     def test_typescript(self):
@@ -53,7 +54,7 @@ class GeneratedCdk(Case):
             }
         )
         # Without these options, CDK prints the template, and copies the code into cdk.out.
-        synth = re.sub(" --quiet| --no-staging| --output cdk.out/local", "", block_with("cdk synth")).strip()
+        synth = re.sub(" --quiet| --no-staging| --output cdk.out/local", "", marked("localstack-cdk-synth")).strip()
         self.shell(f"npm install && npm run build\n{synth} >template.yaml")
         output = self.shell(f"lambda-inbox-localstack sh -ec 'npx --no-install vitest run tests/; {sys.executable} comment.py'")
         self.assertRegex(output, r"(?s)1 passed.*\('local-Queue")

@@ -10,14 +10,13 @@ from urllib.parse import urlsplit
 
 from project import ROOT, TARGET, Project, temporary_folder
 
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
+
 TOOL = "lambda-inbox-localstack"
-MANUAL = (ROOT / "docs/guide/localstack.md").read_text()
-SEND = re.search(r"`(sh -c 'inbox-stack send .*?)`", MANUAL)[1]
+SEND = marked("localstack-send")
 ARCHITECTURE = os.uname().machine.replace("aarch64", "arm64")
-
-
-def block_with(text):
-    return next(block for block in re.findall(r"(?s)```\w+\n(.*?)```", MANUAL) if text in block)
 
 
 def template(metadata=None, sections=None, **properties):
@@ -56,7 +55,7 @@ class QuickToolOnExistingProject(Case):
         self.write(
             {
                 "template.yml": (ROOT / "tests/localstack/templates/warehouse.yml").read_text(),
-                "before.yaml": block_with("shop-orders"),
+                "before.yaml": marked("localstack-before"),
                 "describe.py": "import boto3\nboto3.client('secretsmanager').describe_secret(SecretId="
                 "'arn:aws:secretsmanager:us-east-1:444455556666:secret:shop/database-Zx81Qp')",
                 "app.py": "import os, tax, units\ndef handler(*_): return {**os.environ, 'layers': [tax.RATE, units.NAME]}",
@@ -175,10 +174,10 @@ class ToolOnExistingProject(Case):
         subprocess.run([ROOT / "scripts/tool", "sam", "--version"], check=True, stdout=subprocess.DEVNULL)
         self.path.append(f"{TARGET}/tools/sam/bin")
         self.assertIn("run `sam build`", self.shell(f"{TOOL} true", code=3))
-        self.assertIn('"deleted"', self.shell(block_with("sam build").replace("COMMAND", SEND)))
+        self.assertIn('"deleted"', self.shell(marked("localstack-sam-build").replace("COMMAND", SEND)))
 
     def commands_for(self, project):
-        build, test = re.search(rf"\| {project}.*?\| `(.*?)` \| `(.*?)`", MANUAL).groups()
+        build, test = re.search(rf"\| {project}.*?\| `(.*?)` \| `(.*?)`", marked("localstack-projects")).groups()
         return f"{build}\n{test.replace('COMMAND', SEND)}"
 
     def test_python_with_sam_build_and_with_pip(self):
@@ -228,7 +227,7 @@ class ToolOnExistingProject(Case):
         project.use_installed_tool()
         # The recipe's readers start with an empty database.
         reset = "import os, psycopg\npsycopg.connect(os.environ['DATABASE_URL'], autocommit=True).execute('DROP TABLE payment')"
-        self.write({"shop/reset.py": reset, "shop/recipe.py": block_with("boto3")})
+        self.write({"shop/reset.py": reset, "shop/recipe.py": marked("localstack-docker-test")})
         command = f"sh localstack.sh sh -c '$0 reset.py && $0 recipe.py' {TARGET}/localstack/venv/bin/python"
         project.run(command)
         with project.edited("src/handler.py", 'key="/id", ', ""):

@@ -1,16 +1,16 @@
 """Runs the stack test of generated projects, with the command that `init` prints."""
 
 import os
-import re
 import subprocess
 import sys
 import unittest
 
 from project import ROOT, TARGET, Project, temporary_folder
 
-sys.path.append(str(ROOT / "tests/template"))
+sys.path += [str(ROOT / "tests/template"), str(ROOT / "tests/manual")]
 
 import manual_edits
+from marked import marked
 
 # Each mistake is a file, a text in it, its replacement, and a pattern for the failed test's output.
 NO_PARTIAL_RESPONSES = (
@@ -28,11 +28,15 @@ PUBLISHING = {
     "rust": (
         "src/main.rs",
         "    Ok(())\n}",
-        '''let receipt = lambda_inbox::outbox::Outgoing::text(std::env::var("PUBLISH_TO")?, &payment.id);
-        lambda_inbox::outbox::publish(tx, receipt).await?; Ok(()) }''',
+        """let receipt = lambda_inbox::outbox::Outgoing::text(std::env::var("PUBLISH_TO")?, &payment.id);
+        lambda_inbox::outbox::publish(tx, receipt).await?; Ok(()) }""",
     ),
     "typescript": ("src/handler.ts", "  await tx.query(", "  await inbox.publish(tx, process.env.PUBLISH_TO!, id);\n  await tx.query("),
-    "python": ("src/handler.py", "    tx.execute(", '    import os\n    inbox.publish(tx, os.environ["PUBLISH_TO"], payment.id)\n    tx.execute('),
+    "python": (
+        "src/handler.py",
+        "    tx.execute(",
+        '    import os\n    inbox.publish(tx, os.environ["PUBLISH_TO"], payment.id)\n    tx.execute(',
+    ),
 }
 
 
@@ -120,8 +124,7 @@ class Generated(Case):
 
     def test_the_manual_adds_migrations_and_a_second_consumer_to_a_rust_project(self):
         project = self.rust_project()
-        page = (ROOT / "docs/guide/rust-projects.md").read_text()
-        commands, migrate, build_script, *_ = re.findall(r"(?s)```\w+\n(.*?)```", page)
+        commands, migrate, build_script = marked("sqlx-add"), marked("sqlx-migrate-function"), marked("sqlx-build-script")
         project.run(commands)
         (project.folder / "src/bin/migrate.rs").write_text(migrate)
         (project.folder / "build.rs").write_text(build_script)
@@ -143,7 +146,7 @@ class Publishing(Case):
         project.use_installed_tool()
         project.variables |= variables
         self.enterContext(project.edited(*PUBLISHING[language]))
-        parameter = "PublishTo=arn:aws:sqs:us-east-1:000000000000:receipts"
+        parameter = "PublishTo=arn:aws:sqs:eu-central-1:000000000000:receipts"
         project.run(f"sh localstack.sh --parameter {parameter} {TARGET}/localstack/venv/bin/python {ROOT}/tests/localstack/published.py")
 
     def test_rust(self):

@@ -16,15 +16,16 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
 
-sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in ("tests/localstack", "packages/tests/support")]
+sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in ("tests/localstack", "tests/manual", "packages/tests/support")]
 
 from environment import Environment, RuntimeApi
+from marked import marked
 from ports import listen
-from project import ROOT, TARGET, Project, temporary_folder
+from project import TARGET, Project, temporary_folder
 from tls_front import TlsFront
 
 BUILD = TARGET / "other-crates"
-MANUAL = "".join((ROOT / "docs/guide" / page).read_text() for page in ("calling-services.md", "rust-projects.md"))
+MANUAL = "\n".join([marked("cargo-add-ses"), marked("cargo-add-reqwest"), marked("sqlx-add")])
 ADDITIONS = [
     *re.findall(r"cargo add [^`\n]+", MANUAL),
     "cargo add aws-sdk-sqs rustls",

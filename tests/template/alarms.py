@@ -85,11 +85,6 @@ class Alarms(unittest.TestCase):
     def test_each_region_has_its_own_dashboard(self):
         self.assertEqual(resources(DATABASE_OUTPUTS)["Dashboard"]["Properties"]["DashboardName"], "stack-inbox-eu-central-1")
 
-    def test_the_guide_has_a_row_for_each_alarm(self):
-        first_cells = re.findall(r"(?m)^\|[^|]*", (ROOT / "docs/guide/operating.md").read_text())
-        alarms = of_type(source()["Resources"], "AWS::CloudWatch::Alarm")
-        self.assertEqual(set(re.findall(r"\w+Alarm", str(first_cells))), set(alarms))
-
     @on_every_stack
     def test_alarms_look_at_what_moves(self, parameters, found):
         """NumberOfMessagesSent of a dead-letter queue stays at zero."""

@@ -13,6 +13,7 @@ const cdk = require('aws-cdk-lib');
 const { Template } = require('aws-cdk-lib/assertions');
 const { AwsSolutionsChecks } = require('cdk-nag');
 const { DynamoDBInboxConsumer, InboxConsumer } = require('lambda-inbox/cdk');
+const { marked } = require('../manual/marked');
 
 const { aws_dynamodb: dynamodb, aws_ec2: ec2, aws_iam: iam, aws_kinesis: kinesis, aws_kms: kms, aws_lambda: lambda } = cdk;
 const { aws_lambda_event_sources: sources, aws_rds: rds, aws_secretsmanager: secrets, aws_sns: sns, aws_sqs: sqs } = cdk;
@@ -449,7 +450,7 @@ function findingsOfExamples(text) {
 }
 
 test('the lines of the guide synthesise without a finding', () => {
-  const page = fs.readFileSync(path.join(__dirname, '../../docs/guide/deploy-with-cdk.md'), 'utf8');
+  const page = [marked('cdk-postgres'), marked('cdk-dynamodb')].map((code) => '```ts\n' + code + '```').join('\n');
   assert.deepEqual(findingsOfExamples(page), [[], []]);
 });
 

@@ -1,9 +1,13 @@
 """Edits a generated project as the manual says, so that it has the SQS message ID as its key and keeps keys for 14 days."""
 
 import re
+import sys
 from pathlib import Path
 
-GUIDE = Path(__file__).resolve().parents[2] / "docs/guide"
+sys.path.append(str(Path(__file__).resolve().parents[1] / "manual"))
+
+from marked import marked
+
 # For each language: its row in the manual's table, its handler, its stack test, and how that test runs a statement.
 LANGUAGES = {
     "typescript": ("TypeScript", "src/handler.ts", "tests/stack.test.ts", 'await query("{}");'),
@@ -11,10 +15,6 @@ LANGUAGES = {
     "rust": ("Rust", "src/main.rs", "tests/stack.rs", 'query("{}").await?;'),
 }
 TEMPLATES = {"template.yaml": "SAM", "app.ts": "CDK", "main.tf": "Terraform"}
-
-
-def section(page: str, heading: str) -> str:
-    return (GUIDE / page).read_text().split(f"# {heading}\n")[1].partition("\n#")[0]
 
 
 def code_in_row(text: str, first_cell: str) -> list[list[str]]:
@@ -31,23 +31,21 @@ def replace(file: Path, pattern: str, replacement: str) -> None:
 
 def use_the_message_id(folder: Path, language: str) -> None:
     name, handler, stack_test, query = LANGUAGES[language]
-    text = section("choosing-a-key.md", "The message ID in a generated project")
-    from_handler, [from_stack_test] = code_in_row(text, name)
+    from_handler, [from_stack_test] = code_in_row(marked("message-id-edits"), name)
     for code in from_handler:
         replace(folder / handler, re.escape(code), "")
     test = folder / stack_test
     if test.exists():
         replace(test, re.escape(from_stack_test), "")
         replace(test, r".*send\(.p-1.*\n", "")
-        statements = re.search(r"(?s)```sql\n(.*?)```", text)[1].splitlines()
+        statements = marked("message-id-statements").splitlines()
         calls = "".join(rf"\1{query.format(statement)}\n" for statement in statements)
         replace(test, r"( *).*send\(.p-3", rf"{calls}\g<0>")
 
 
 def keep_keys_for_14_days(folder: Path, store: str = "postgres") -> None:
-    text = section("pruning.md", "Changing the retention")
     (template,) = (folder / name for name in TEMPLATES if (folder / name).exists())
-    keys, source, [dead_letters] = code_in_row(text, TEMPLATES[template.name])
+    keys, source, [dead_letters] = code_in_row(marked("retention-edits"), TEMPLATES[template.name])
 
     def set_value(setting: str, after: str = "") -> None:
         name = re.match(r"\w+", setting)[0]
@@ -59,7 +57,7 @@ def keep_keys_for_14_days(folder: Path, store: str = "postgres") -> None:
     else:
         for setting in keys + (source if store == "postgres" else []):
             set_value(setting)
-    ages = re.search(r"from (\d+) and (\d+) days to (\d+) and (\d+)", text).groups()
+    ages = re.search(r"from (\d+) and (\d+) days to (\d+) and (\d+)", marked("retention-test-ages")).groups()
     for test in folder.glob("tests/stack.*"):
         for old, new in zip(ages[:2], ages[2:]):
             replace(test, rf"\b{old}\b", new)

@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 import unittest
 
@@ -14,6 +15,10 @@ from expanded import ROOT, outputs, refusals, resources
 from samcli.yamlhelper import yaml_parse
 from support import BROKER, CLUSTER, OUTGOING, of_type, variables
 from the_list import PARAMETERS, files, stack
+
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
 
 LANGUAGES = ("typescript", "python", "rust")
 GIVEN = {"AlarmTopicArn": "topic", "SourceArn": "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/1", "DatabaseSecretArn": "secret"}
@@ -162,7 +167,7 @@ class Init(unittest.TestCase):
         )
 
     def test_each_variable_of_the_runbooks_is_an_output_with_each_language_and_tool(self):
-        pages = [ROOT / "docs/guide/operating.md", *ROOT.glob("docs/runbooks/*.md")]
+        pages = [ROOT / "docs/guide/operating.md", *ROOT.glob("docs/guide/repairs.md"), *ROOT.glob("docs/runbooks/*.md")]
         used = set(re.findall(r"\$\{?((?:[A-Z][a-z]+){2,})\b", "".join(page.read_text() for page in pages)))
         self.assertIn("OperateFunctionName", used)
         declarations = {
@@ -184,19 +189,16 @@ class Init(unittest.TestCase):
     def test_a_stack_with_the_guides_additions_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
         template = yaml_parse((folder / "template.yaml").read_text())
-        pages = "".join((ROOT / page).read_text() for page in ("docs/guide/deploy-with-sam.md", "docs/reference/deployment.md"))
-        for addition in re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL):
-            template = merged(template, yaml_parse(addition))
+        template = merged(template, yaml_parse(marked("sam-additions")))
         (folder / "whole.json").write_text(json.dumps(template))
         self.assertEqual(differences(deployed(folder, "whole.json", Operate="arm64", PublishTo=OUTGOING[0]), "sqs", ["outbox"]), [])
 
     def test_the_guides_login_passes_the_linter_and_takes_the_owners_secret_from_the_consumer(self):
         folder = self.projects["sqs"]
-        page = (ROOT / "docs/guide/installing.md").read_text()
-        addition = yaml_parse(re.search(r"(?s)```yaml\n(.*?)```", page)[1])
+        addition = yaml_parse(marked("login-template"))
         template = merged(yaml_parse((folder / "template.yaml").read_text()), {"Resources": addition})
-        policy, function = re.search(r"Delete `!Ref (\w+)` from the policies of `(\w+)`", page).groups()
-        template["Resources"][function]["Properties"]["Policies"].remove({"Ref": policy})
+        policy = marked("login-owners-policy").removeprefix("!Ref ")
+        template["Resources"]["Consumer"]["Properties"]["Policies"].remove({"Ref": policy})
         (folder / "login.json").write_text(json.dumps(template))
         subprocess.run([ROOT / "scripts/tool", "cfn-lint", folder / "login.json"], check=True)
 

@@ -30,6 +30,10 @@ from support import (
     variables,
 )
 
+sys.path.append(str(ROOT / "tests/manual"))
+
+from marked import marked
+
 DAY = 86_400
 FUNCTIONS = ("ConsumerFunction", "PruneFunction", "MigrateFunction")
 
@@ -369,7 +373,7 @@ class Deploying(unittest.TestCase):
             name for name, it in source()["Parameters"].items() if it.get("NoEcho") and it.get("Default") == ""
         ]
         self.assertEqual(unanswerable, ["DatabaseUrl"])
-        for path in ("template.yaml", "README.md", "docs/guide/deploying.md", "docs/reference/deployment.md"):
+        for path in ("template.yaml", "README.md"):
             self.assertEqual(re.findall(r"sam deploy[^\n`]*--guided", (ROOT / path).read_text()), [], path)
 
     def test_a_deployment_needs_no_arguments(self):
@@ -388,11 +392,7 @@ class Deploying(unittest.TestCase):
 
     def test_another_templates_folder_has_no_configuration(self):
         """SAM looks for it beside the template, also where --config-file is relative."""
-        guide = (ROOT / "docs/reference/deployment.md").read_text()
-        commands = re.findall(r"sam deploy[^\n`]*--template[^\n`]*", guide)
-        self.assertTrue(commands)
-        for command in commands:
-            self.assertIn('--config-file "$PWD/samconfig.toml"', command)
+        self.assertIn('--config-file "$PWD/samconfig.toml"', marked("deploy-another-template"))
 
 
 class Timeouts(unittest.TestCase):

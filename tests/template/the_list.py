@@ -243,43 +243,6 @@ def sam_resource(name, properties, tells_ok):
     return [f"  {name}Alarm:", "    Type: AWS::CloudWatch::Alarm", "    Properties:", *(f"      {it}" for it in properties)]
 
 
-ALARMS_PAGE = """\
-# Alarm settings
-
-<!-- `make generate` writes this page from template.yaml. -->
-
-Generated projects, the CDK construct and the Terraform module create these alarms for you. If you deploy with another tool, create the ones that apply to your source. [Operating](../guide/operating.md#the-alarms) explains what to do when one fires.
-
-"2 of 3 x 300 s" means that the alarm fires if two of the last three 300-second periods meet the condition.
-
-| Alarm | Namespace | Metric | Dimension | Condition | Periods | `TreatMissingData` | Applies to |
-|---|---|---|---|---|---|---|---|
-{rows}
-
-MSK and Amazon MQ also need {brokers}, which are defined under `brokerAlarms` in [`alarms-and-rights.json`](deployment.md#what-every-deployment-has).
-
-- Without a relay, `Outbox` watches the hourly prune, with 1 of 1 x 300 s and `ignore`. It covers all outbox messages in the schema, including those of other consumers.
-- The periods of `Failures` and `ConsumerErrors` must cover three visibility timeouts, because a single failing message fails once in each. Add periods if your visibility timeout is over 300 seconds.
-- Lambda only reports an event source mapping's metrics if its `MetricsConfig` includes `EventCount`.
-"""
-
-
-def alarms_page(entries, broker_entries):
-    all_sources = {source for entry in entries for source in entry["sources"]}
-    signs = {"GreaterThanThreshold": ">", "LessThanThreshold": "<"}
-    row = (
-        "| `{name}` | `{namespace}` | `{metric}` | `{dimension}` of the {owner} | {statistic} {sign} {threshold} | "
-        "{datapointsToAlarm} of {evaluationPeriods} x {period} s | `{treatMissingData}` | {applies} |"
-    )
-    rows = []
-    for entry in entries:
-        sources = "all sources" if set(entry["sources"]) == all_sources else ", ".join(entry["sources"])
-        applies = f"{sources}, on Postgres" if entry["onlyWithPostgres"] else sources
-        owner = entry["of"].replace("deadLetters", "dead-letter queue")
-        rows.append(row.format(**entry, owner=owner, sign=signs[entry["comparison"]], applies=applies))
-    return ALARMS_PAGE.format(rows="\n".join(rows), brokers=" and ".join(f"`{entry['name']}`" for entry in broker_entries))
-
-
 def capitalised(name):
     return name[0].upper() + name[1:]
 
@@ -296,7 +259,6 @@ def files():
     copies = {ROOT / folder / "alarms-and-rights.json": json.dumps(content, indent=2) + "\n" for folder in COPIES}
     return copies | {
         ROOT / "crates/inboxctl/init/sam/alarms.yaml.in": sam_alarms(content["alarms"], content["brokerAlarms"]),
-        ROOT / "docs/reference/alarms.md": alarms_page(content["alarms"], content["brokerAlarms"]),
     }
 
 

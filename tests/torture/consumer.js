@@ -86,7 +86,7 @@ function withInbox(pool) {
   });
 }
 
-/** As in the guide "Running the transaction yourself". */
+/** As in docs/guide/your-own-transaction.md. */
 function withOwnTransaction(pool) {
   const handler = async (record, claim) => {
     const client = await pool.connect();

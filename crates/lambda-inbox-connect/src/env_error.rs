@@ -42,7 +42,7 @@ pub enum DatabaseEnvError {
     /// A variable's name looks like a misspelling of a setting, and would otherwise be silently
     /// ignored.
     #[error(
-        "{name} is not a setting; did you mean {nearest}? See Configuration in the guide for all settings"
+        "{name} is not a setting; did you mean {nearest}? See docs/reference/configuration.md for all settings"
     )]
     Misspelt {
         /// The variable that is set.

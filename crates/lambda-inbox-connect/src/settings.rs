@@ -42,7 +42,7 @@ const POOLERS: &[(&str, Pooler)] = &[
 ];
 
 impl Connector {
-    /// Reads the settings from the environment, as described under "Configuration" in the guide.
+    /// Reads the settings from the environment, as described in `docs/reference/configuration.md`.
     /// This also reads the CA certificate file, but does not connect.
     ///
     /// # Errors

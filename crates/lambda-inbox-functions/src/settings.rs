@@ -16,7 +16,7 @@ type Variables<'a> = setting::Variables<'a, FunctionSettingsError>;
 /// The list of consumers that means all of them.
 pub(crate) const ALL_CONSUMERS: &str = "*";
 
-/// The settings that this crate's functions read from the environment. "Configuration" in the guide
+/// The settings that this crate's functions read from the environment. `docs/reference/configuration.md`
 /// lists them.
 #[derive(Clone, Debug)]
 pub struct FunctionSettings {

@@ -1,5 +1,5 @@
 //! Fills the empty database at `DATABASE_URL`, so that it can be dumped as a test fixture. See
-//! `tests/formats/README.md`.
+//! `../tests/formats/README.md`.
 
 use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::lambda_runtime::{Context, LambdaEvent};

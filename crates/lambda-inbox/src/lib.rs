@@ -86,7 +86,7 @@ pub use lambda_runtime;
 /// sqlx's macros or its optional features, such as `uuid`. Its version must match this one.
 pub use sqlx;
 
-/// Compiles the examples in the READMEs and the guide's DynamoDB page.
+/// Compiles the examples in the READMEs and `docs/guide/dynamodb.md`.
 #[cfg(doctest)]
 mod documentation {
     #[doc = include_str!("../../../README.md")]
@@ -94,6 +94,7 @@ mod documentation {
     #[doc = include_str!("../README.md")]
     struct CrateReadme;
     #[cfg(feature = "dynamodb")]
+    // The page must have the block that is marked("dynamodb-rust").
     #[doc = include_str!("../../../docs/guide/dynamodb.md")]
     struct DynamoDb;
 }

@@ -27,8 +27,8 @@ function warnIfShared({ consumer, log }, message, item) {
   if (!queue || queue === ours.queue || (name && name === ours.function_name) || isSentLater) return false;
   const text =
     `several functions share the consumer name ${consumer}: ${printable(name || 'a consumer')} has processed a message from ` +
-    `${printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow "Two functions under one name" in the ` +
-    'guide "Operating"';
+    `${printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow ` +
+    'docs/guide/operating.md#two-functions-under-one-name';
   log('warn', text);
   count(consumer, ['shared_names']);
   return true;

@@ -53,7 +53,7 @@ export type KeyOption =
   | { id: 'message'; ignoringAttributes?: boolean; withContent?: boolean }
   | { scope: string; from(message: KeyContent): string | number | bigint | null | undefined };
 
-/** Key and envelope options. See "Choosing a key" in the manual. */
+/** Key and envelope options. See docs/guide/choosing-a-key.md. */
 export interface ReadingOptions {
   /**
    * Where to find the id by which duplicates are detected. A message without that id fails as `poison`. Defaults to the SQS MessageId (or

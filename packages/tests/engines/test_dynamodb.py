@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import subprocess
 import sys
 import textwrap
@@ -16,6 +15,7 @@ from urllib.request import Request, urlopen
 
 from support import ROOT, Consumer, conformance, emulator, record, sqs_cases
 from support.create_inbox import Function, for_each, ids, message
+from support.manual import marked
 from support.waiting import wait_until
 
 QUOTED = "QUOTED-FROM-THE-BODY"
@@ -161,7 +161,7 @@ class DynamoDB(unittest.TestCase):
         self.assertEqual((function.outcomes(one := message()), function.effects(one)), (["processed"], [1]))
 
     def test_the_functions_of_the_guide_charge_once(self):
-        page, function = (ROOT / "docs/guide/dynamodb.md").read_text(), self.functions[0]
+        function = self.functions[0]
         modules = os.environ["LAMBDA_INBOX_NODE_MODULES"]
         env = os.environ | emulator.variables(function.url) | {"LAMBDA_INBOX_DYNAMODB_TABLE": function.table}
         env |= {"AWS_ENDPOINT_URL_DYNAMODB": function.url, "PYTHONPATH": str(ROOT / "packages/python"), "NODE_PATH": modules}
@@ -170,7 +170,8 @@ class DynamoDB(unittest.TestCase):
             return subprocess.run(command, input=code, env=env, text=True, stdout=subprocess.PIPE, check=True).stdout
 
         create_table(function.url, "accounts")
-        (ts, ts_test), (python, interest, test) = (re.findall(rf"```{it}\n(.*?)```", page, re.DOTALL) for it in ("ts", "python"))
+        ts, ts_test = marked("dynamodb-ts"), marked("dynamodb-ts-test")
+        python, interest, test = marked("dynamodb-python"), marked("dynamodb-python-read"), marked("dynamodb-python-test")
         interest = f"@inbox.handler\ndef pay(message):\n{textwrap.indent(interest, '    ')}deliver_twice(pay, sqs_event({{'account': 'bob'}}))"
         run("node", code=run(f"{modules}/.bin/esbuild", "--loader=ts", "--format=cjs", code=f"{ts}{ts_test}chargesOnce();"))
         self.assertEqual(function.item("bob", "accounts")["balance"], {"N": "70"})

@@ -2,19 +2,14 @@
 
 import json
 import os
-import re
 import subprocess
 import tempfile
 import unittest
 import uuid
 
 import psycopg
-from support import ROOT, Database, find_program
-
-
-def sql_after(page: str, words: str) -> str:
-    text = (ROOT / "docs/runbooks" / page).read_text(encoding="utf-8")
-    return re.search(rf"(?s){words}.*?```sql(.*?)```", text)[1]
+from support import Database, find_program
+from support.manual import marked
 
 
 def begin(database: Database, consumer: str, order_id: str) -> dict[str, str]:
@@ -40,7 +35,7 @@ class Runbooks(unittest.TestCase):
 
     def test_a_new_name_gets_the_calls_and_resolves_them_separately(self) -> None:
         for _ in range(2):
-            self.database.connection.execute(sql_after("consumer-names.md", "## Copy the calls"))
+            self.database.connection.execute(marked("rename-copy-calls"))
         self.assert_has_the_calls(self.database, "billing")
         self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2', 'text')")
         self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2", "kind": "text"})
@@ -49,8 +44,7 @@ class Runbooks(unittest.TestCase):
     def copy_calls_to(self, restored: Database) -> None:
         psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
         with tempfile.TemporaryDirectory() as folder:
-            for database, words in (self.database, "Export the calls"), (restored, "Load the calls"):
-                script = sql_after("restore.md", words)
+            for database, script in (self.database, marked("restore-export-calls")), (restored, marked("restore-load-calls")):
                 subprocess.run([psql, "-Xq", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True, cwd=folder, check=True)
 
     def test_a_restore_copies_the_calls_and_no_key(self) -> None:
@@ -72,18 +66,18 @@ class Runbooks(unittest.TestCase):
         self.assertEqual([begin(restored, "payments", order)["result"] for order in ("paid", "lost")], ["ch-1", "ch-2"])
 
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
-        self.database.connection.execute(sql_after("restore.md", "If the old database is gone"))
+        self.database.connection.execute(marked("restore-record-call"))
         self.assertEqual(begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT", "kind": "text"})
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:
         result = json.dumps("line\n" * 200)
-        self.database.connection.execute(sql_after("restore.md", "If the old database is gone").replace("THE_RESULT", result))
+        self.database.connection.execute(marked("restore-record-call").replace("THE_RESULT", result))
         self.assertEqual(begin(self.database, "payments", "order-7")["result"], result)
 
     def test_reprocessing_deletes_only_the_chosen_call(self) -> None:
         for consumer, name in ("payments", "charge"), ("payments", "mail"), ("billing", "charge"):
             self.database.one(f"SELECT lambda_inbox.end_call('{consumer}', '{name}', 'order-7', gen_random_uuid(), 'ok')")
-        deleted = self.database.connection.execute(sql_after("reprocess.md", "delete the call"))
+        deleted = self.database.connection.execute(marked("reprocess-delete-call"))
         self.assertEqual(deleted.rowcount, 1)
         self.assertEqual(begin(self.database, "payments", "order-7")["state"], "call")
 
@@ -93,21 +87,23 @@ class Runbooks(unittest.TestCase):
             return json.loads(self.database.one(sql))["state"]
 
         self.assertEqual([state("'north'", "7"), state("'south'", "7"), state("NULL", "8")], ["call", "other_scope", "call"])
-        change = sql_after("../guide/calling-services.md", "### Calls and tenants")
+        change = marked("calls-add-tenant")
         with self.assertRaisesRegex(psycopg.Error, "no scope"):
             self.database.connection.execute(change)
         self.database.connection.execute("UPDATE lambda_inbox.inbox_call SET scope = 'south' WHERE id = '8'")
         for _ in range(2):
             self.database.connection.execute(change)
-        self.assertEqual([state("'north'", "north/7"), state("'south'", "south/8"), state("'south'", "south/7")], ["unknown", "unknown", "call"])
+        self.assertEqual(
+            [state("'north'", "north/7"), state("'south'", "south/8"), state("'south'", "south/7")], ["unknown", "unknown", "call"]
+        )
 
     def test_a_tenants_role_publishes_a_message_again_but_cannot_read_it(self) -> None:
         role, connection = f"tenant_{uuid.uuid4().hex}", self.database.connection
         publish = "SELECT lambda_inbox.publish('arn:aws:sqs:eu-west-1:111122223333:labels.fifo', 'label', '{}', 'g')"
-        cause = "SET LOCAL inbox.cause = '[\"shipping\", \"north\", \"7\", \"00\"]'; SET LOCAL inbox.published = '{}'"
+        cause = 'SET LOCAL inbox.cause = \'["shipping", "north", "7", "00"]\'; SET LOCAL inbox.published = \'{}\''
         with connection.transaction(force_rollback=True):
             connection.execute(f"CREATE ROLE {role}; GRANT {role} TO CURRENT_USER")
-            connection.execute(sql_after("../recipes/frameworks.md", "needs only these grants").replace("tenant_role", role))
+            connection.execute(marked("tenant-grants").replace("tenant_role", role))
             for _ in range(2):
                 connection.execute(f"UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now(); {cause}")
                 connection.execute(f"SET LOCAL ROLE {role}; {publish}; RESET ROLE")

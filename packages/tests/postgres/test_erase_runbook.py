@@ -15,9 +15,10 @@ from support import ROOT, TESTS, find_program, record
 from support.cluster import Cluster
 from support.commands import PATHS, command
 from support.create_inbox import Function
+from support.manual import marked
 
-PAGE = (ROOT / "docs/runbooks/erase.md").read_text(encoding="utf-8")
-FIND, ERASE, DROP_SCHEMA, DROP_ROLES = re.findall(r"(?s)```sql(.*?)```", PAGE)
+FIND, ERASE = marked("erase-search"), marked("erase-delete")
+DROP_SCHEMA, DROP_ROLES = marked("remove-schema"), marked("remove-roles")
 ROLES = [(ROOT / f"crates/lambda-inbox-store/roles/{name}.sql").read_text(encoding="utf-8") for name in ("consumer", "prune")]
 QUEUE = "arn:aws:sqs:eu-central-1:111122223333:receipts"
 PLACEHOLDER = {"id": "erased", "reference": "erased", "status": "erased"}
@@ -173,7 +174,11 @@ class Runbook(unittest.TestCase):
         self.assertEqual(self.psql(DROP_SCHEMA)[1], ["the outbox has unsent messages"])
 
     def test_uninstalling_finds_a_function_however_it_names_the_schema(self):
-        for ending in "AS 'SELECT \"lambda_inbox\".flush()'", "AS 'SELECT LAMBDA_INBOX . flush()'", "SET search_path = lambda_inbox AS 'SELECT flush()'":
+        for ending in (
+            "AS 'SELECT \"lambda_inbox\".flush()'",
+            "AS 'SELECT LAMBDA_INBOX . flush()'",
+            "SET search_path = lambda_inbox AS 'SELECT flush()'",
+        ):
             with self.subTest(ending):
                 self.owner.execute(f"CREATE OR REPLACE FUNCTION uses() RETURNS void LANGUAGE sql {ending}")
                 self.assertEqual(self.psql(DROP_SCHEMA)[1], ["one of your functions uses the schema"])

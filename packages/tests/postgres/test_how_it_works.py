@@ -1,12 +1,12 @@
-"""The SQL of the page how-it-works.md does what the page says, on the real tables."""
+"""The SQL that explains how the inbox works does what the manual says, on the real tables."""
 
-import re
 import unittest
 
 import psycopg
-from support import ROOT, Database
+from support import Database
+from support.manual import marked
 
-CLAIM, COMMIT, _TRIGGER, PRUNE = re.findall(r"(?s)```sql\n(.*?)```", (ROOT / "docs/guide/how-it-works.md").read_text())
+CLAIM, COMMIT, PRUNE = marked("how-claim"), marked("how-commit"), marked("how-prune")
 
 
 class HowItWorks(unittest.TestCase):

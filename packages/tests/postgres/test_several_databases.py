@@ -1,8 +1,7 @@
-"""The example and the commands of the guide "Several databases", and what happens without a router."""
+"""The example and the commands of docs/recipes/several-databases.md, and what happens without a router."""
 
 import json
 import os
-import re
 import subprocess
 import sys
 import tempfile
@@ -13,13 +12,9 @@ from support import MODULES, ROOT, TESTS, Database, emulator, record
 from support.commands import PATHS
 from support.create_inbox import ids, message
 from support.environment import Environment
+from support.manual import marked
 
 EXAMPLE = ROOT / "examples/several-databases"
-GUIDE = (ROOT / "docs/recipes/several-databases.md").read_text()
-
-
-def snippets(language):
-    return re.findall(rf"(?s)```{language}\n(.*?)```", GUIDE)
 
 
 class SeveralDatabases(unittest.TestCase):
@@ -69,7 +64,7 @@ class SeveralDatabases(unittest.TestCase):
         self.assertEqual(self.balances(), [{"ann": 70, "bob": 1}, {"cy": 35}])
 
         path = os.pathsep.join(filter(None, [os.environ["PATH"], os.environ.get("POSTGRES_BIN")]))
-        self.output("bash", "-c", *snippets("bash"), OLD=self.east.url, NEW=self.west.url, TENANT="ann", PATH=path)
+        self.output("bash", "-c", marked("move-tenant"), OLD=self.east.url, NEW=self.west.url, TENANT="ann", PATH=path)
         new = message(id="3", tenant="ann", amount=2)
         deliver(new, back=[new])
         deliver = self.router(program, queue, ann="west", bob="east", cy="west")
@@ -87,12 +82,6 @@ class SeveralDatabases(unittest.TestCase):
 
     def test_the_example_in_python(self):
         self.routes_transfers_and_moves(sys.executable, "-B", TESTS / "python/bootstrap.py", "router")
-
-    def test_the_guide_shows_only_code_of_the_example(self):
-        for language, ending in ("ts", "ts"), ("python", "py"):
-            bank, router = snippets(language)
-            for snippet, name in (bank, "bank"), (router, "router"):
-                self.assertIn(snippet, (EXAMPLE / f"{name}.{ending}").read_text())
 
     def test_a_claim_in_another_database_is_named_and_a_rollback_is_not_taken_for_one(self):
         for program in ("node", TESTS / "node/astray.js"), (sys.executable, "-B", TESTS / "python/astray.py"):

@@ -1,6 +1,5 @@
 """Two functions under one consumer name, and what else a consumer checks about its deployment."""
 
-import re
 import unittest
 
 import psycopg
@@ -8,6 +7,7 @@ from postgres.test_exactly_once_clients import NODE, PYTHON
 from support import ROOT, Consumer, Database, PgBouncer, record
 from support.create_inbox import Function, SideBySide, for_each, message, with_tables
 from support.events import kafka
+from support.manual import marked
 
 PACKAGES = [("node", "pg"), ("python", "psycopg")]
 WARNING = "share the consumer name payments: first reads first-queue; second reads second-queue."
@@ -67,8 +67,7 @@ class SharedName(unittest.TestCase):
         self.assertEqual(self.database.one("SELECT balance FROM account"), 7)
 
     def test_the_guides_statement_copies_the_keys_to_a_new_name(self):
-        guide = (ROOT / "docs/runbooks/consumer-names.md").read_text(encoding="utf-8")
-        self.sql(re.search(r"(?s)## Separate two functions.*?```sql(.*?)```", guide)[1])
+        self.sql(marked("rename-copy-keys"))
         self.assertTrue(self.database.one("SELECT lambda_inbox.has_committed('receipts', 'e-1', 'id')"))
 
 
@@ -99,11 +98,7 @@ class Checks(SideBySide):
         self.assertEqual(len(renamed.lines(METRIC)), 1)
 
     def test_the_runbook_accepts_inboxes_on_demand_and_an_idle_consumer(self):
-        guide = "".join((ROOT / "docs" / page).read_text(encoding="utf-8") for page in ("guide/operating.md", "runbooks/consumer-names.md"))
         database = self.new_database()
-
-        def accept(words):
-            database.connection.execute(re.search(rf"(?s){words}.*?```sql(.*?)```", guide)[1])
 
         def warns_of(consumer):
             answer = database.one(f"SELECT lambda_inbox.check_consumer('{consumer}', 'THE_FUNCTION', 'queue', '{{{consumer}}}')")
@@ -112,12 +107,12 @@ class Checks(SideBySide):
             return "changed its consumer name" in answer
 
         self.assertEqual([warns_of("north"), warns_of("south")], [False, True])
-        accept("creates its inboxes on demand")
+        database.connection.execute(marked("accept-inboxes-on-demand"))
         self.assertEqual([warns_of("south"), warns_of("east"), warns_of("north")], [False] * 3)
 
         check_prune = "SELECT lambda_inbox.check_prune('{refunds}', 'hourly')"
         self.assertIn("nobody prunes", database.one(check_prune))
-        accept("a consumer that stays idle")
+        database.connection.execute(marked("accept-idle-consumer"))
         self.assertEqual(database.one(check_prune), "null")
 
     @for_each

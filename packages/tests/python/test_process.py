@@ -16,12 +16,9 @@ from unittest import mock
 
 from python import still_clock
 from python.existing import Existing, put, run
-from support import ROOT, TESTS, record
+from support import TESTS, record
 from support.commands import PATHS
 from support.waiting import wait_until
-
-TABLE = (ROOT / "docs/reference/clients.md").read_text().split("## What the package patches")[1].split("\n#")[0]
-LISTED = "".join(row for row in TABLE.splitlines() if row.startswith("| Python"))
 
 CLIENTS = ["psycopg", "async psycopg", "asyncpg", "psycopg2", "sqlalchemy on psycopg2", "async sqlalchemy on asyncpg", "django"]
 JOINING = ["psycopg", "sqlalchemy on psycopg2", "django"]
@@ -32,14 +29,13 @@ class Chunk:
 
 
 class Process(Existing):
-    def test_the_manual_lists_each_patch_and_no_import_runs_under_the_timer(self):
+    def test_no_import_runs_under_the_timer(self):
         variables = os.environ | PATHS | {"DATABASE_URL": self.database.url}
         for arguments in *([name] for name in CLIENTS), *([name, "join"] for name in JOINING):
             with self.subTest(arguments):
                 output = subprocess.check_output([sys.executable, TESTS / "python/patched.py", *arguments], env=variables)
                 seen = json.loads(output.splitlines()[-1])
                 self.assertLessEqual({"start", "submit"}, set(seen["patches"]))
-                self.assertEqual([name for name in seen["patches"] if f"`{name}`" not in LISTED and f".{name}`" not in LISTED], [])
                 self.assertEqual(seen["imported"], [])
         self.take_rows()
 

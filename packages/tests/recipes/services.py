@@ -1,4 +1,4 @@
-"""The services that the samples of the guide "Calling other services" call. Each can lose a response after it has acted."""
+"""The services that the samples of docs/guide/calling-services.md call. Each can lose a response after it has acted."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""The samples of the guide "Calling other services", in all three languages and with their real clients."""
+"""The samples of docs/guide/calling-services.md, in all three languages and with their real clients."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The recipes of the guide "Frameworks"."""
+"""The recipes of docs/recipes/frameworks.md."""
 
 import json
 import os

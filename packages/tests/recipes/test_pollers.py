@@ -1,4 +1,4 @@
-"""The pollers of the guide "Outside of Lambda", on the emulator of SQS."""
+"""The pollers of docs/guide/outside-of-lambda.md, on the emulator of SQS."""
 
 import time
 import uuid

@@ -1,4 +1,4 @@
-"""The roads of the guide "Switching". A repeat has a new MessageId, as if the producer had sent it again."""
+"""The roads of docs/recipes/switching.md. A repeat has a new MessageId, as if the producer had sent it again."""
 
 import uuid
 from concurrent.futures import ThreadPoolExecutor

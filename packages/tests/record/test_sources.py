@@ -101,7 +101,7 @@ class Sources(WithJournal):
         self.sql("UPDATE account SET balance = 0")
         good, bad = ({"messageId": "good"}, '{"account": 1, "amount": 5}'), ({"messageId": "bad"}, '{"account": 2, "amount": 5}')
         no_id = "it has no messageId; the producer must set one, or the function must take its key from a header, "
-        no_id += 'the body or the content (see the guide "Other sources")'
+        no_id += 'the body or the content (see docs/guide/other-sources.md)'
         for driver, sample, error in ("pg", "node/cli/sample.js", "Error"), ("psycopg", "python/lambda_inbox/_cli/sample.py", "LookupError"):
             with self.subTest(driver), tempfile.TemporaryDirectory() as folder:
                 self.setUp()

@@ -1,10 +1,14 @@
-"""The guide's tables agree with the conformance suite, and with what the packages export. It needs no database."""
+"""The guide's tables agree with the conformance suite and the tested versions. It needs no database."""
 
-import ast
 import json
 import re
+import sys
 import unittest
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/manual"))
+
+from marked import marked
 
 ROOT = Path(__file__).resolve().parents[3]
 COLUMNS = {"node": "TypeScript", "python": "Python", "rust": "Rust"}
@@ -19,20 +23,8 @@ ROWS = {
 
 def features(column):
     """A column of the table, by the text of each row's link."""
-    page = (ROOT / "docs/reference/features.md").read_text().partition("## By source")[0]
-    head, *rows = (line.split(" | ") for line in re.findall(r"(?m)^\| (.*) \|$", page))
+    head, *rows = (line.split(" | ") for line in re.findall(r"(?m)^\| (.*) \|$", marked("features-by-language")))
     return {link[1]: row[head.index(column)] for row in rows if (link := re.match(r"\[(.*?)\]", row[0]))}
-
-
-def exports_of_node():
-    for file in (ROOT / "packages/node").glob("**/*.d.ts"):
-        yield from re.findall(r"(?m)^export (?:function|class) (\w+)", file.read_text())
-
-
-def exports_of_python():
-    for file in (ROOT / "packages/python/lambda_inbox").glob("**/*.py"):
-        for names in re.findall(r"(?ms)^__all__ = (\[.*?\])", file.read_text()):
-            yield from ast.literal_eval(names)
 
 
 class Guide(unittest.TestCase):
@@ -48,16 +40,10 @@ class Guide(unittest.TestCase):
                 expected = {row: "no" if row in lacking else "yes" for row in ROWS.values()}
                 self.assertEqual({row: shown.get(row) for row in expected}, expected)
 
-    def test_each_export_of_the_packages_is_named(self):
-        exports = {*exports_of_node(), *exports_of_python()}
-        named = set(re.findall(r"`(\w+)`", (ROOT / "docs/reference/api.md").read_text()))
-        self.assertLessEqual({"createInbox", "create_inbox"}, exports)
-        self.assertEqual(exports - named, set(), "name them in docs/reference/api.md")
-
 
 class TestedVersions(unittest.TestCase):
     def test_the_table_has_the_versions_that_the_tests_install(self):
-        table = (ROOT / "docs/reference/clients.md").read_text("utf-8").split("## Tested versions")[1].split("\n#")[0]
+        table = marked("tested-versions")
         installed = json.loads((ROOT / "packages/tests/node/package.json").read_text())["dependencies"]
         requirements = (ROOT / "packages/tests/python/requirements.txt").read_text()
         installed |= re.findall(r"(?m)^(\w+)(?:-binary|\[binary\])?==(.*)$", requirements)

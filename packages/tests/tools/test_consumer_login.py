@@ -1,4 +1,4 @@
-"""Follows "A login for the consumer" in the manual, with a password. tests/template checks the edits to the template."""
+"""Follows docs/guide/installing.md#a-login-for-the-consumer, with a password. tests/template checks the edits to the template."""
 
 import json
 import re
@@ -12,11 +12,12 @@ from urllib.parse import urlsplit
 import psycopg
 from support import ROOT
 from support.commands import command, program
+from support.manual import marked
 
-PAGE = (ROOT / "docs/guide/installing.md").read_text()
-GRANTS = re.search(r"(?s)A login for the consumer.*?```sql\n(.*?)```", PAGE)[1]
-CREATE_ROLE, PASSWORD = re.search(r"`(CREATE ROLE .*? PASSWORD '(\w+)')`", PAGE).groups()
-ROLE = re.search(r"LAMBDA_INBOX_CONSUMER_ROLES: (\w+)", PAGE)[1]
+GRANTS = marked("login-grants")
+CREATE_ROLE = marked("login-create-role")
+PASSWORD = re.search(r"PASSWORD '(\w+)'", CREATE_ROLE)[1]
+ROLE = re.search(r"LAMBDA_INBOX_CONSUMER_ROLES: (\w+)", marked("login-template"))[1]
 
 
 class ConsumerLogin(unittest.TestCase):

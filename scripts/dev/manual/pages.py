@@ -32,3 +32,10 @@ def parts() -> dict[str, list[Path]]:
 def user_pages() -> set[Path]:
     """The manual's pages, except those for contributors."""
     return {page for title, pages in parts().items() if title != "Contributing" for page in pages}
+
+
+@functools.cache
+def texts() -> dict[Path, str]:
+    """The content of every file that is not binary."""
+    contents = {file: file.read_bytes() for file in files(".") if file.is_file()}
+    return {file: content.decode(errors="replace") for file, content in contents.items() if b"\0" not in content}

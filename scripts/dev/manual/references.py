@@ -56,4 +56,8 @@ def missing_tests() -> Iterator[str]:
 def headings(page: Path) -> set[str]:
     """The anchors of a page, as GitHub and mdBook make them."""
     titles = re.findall(r"^#+ (.*)$", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+    return set(map(anchor_of, titles))
+
+
+def anchor_of(title: str) -> str:
+    return re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-")

@@ -2,7 +2,9 @@
 
 <!-- from: PATH -->     The block's lines are in that file, in this order. Indentation and empty lines do not count.
                         The README must show the whole file, because its quickstarts run that file.
-<!-- run by: PATH -->   That test names the page, and runs the block itself.
+<!-- test: NAME -->     A test runs the block itself. See markers.py.
+
+A tutorial, which a test follows from top to bottom, has <!-- followed by: PATH --> once instead. That test must name the page.
 """
 
 from __future__ import annotations
@@ -14,27 +16,30 @@ from pathlib import Path
 from .pages import BLOCK, README, user_pages
 
 LANGUAGES = {"ts", "typescript", "js", "javascript", "py", "python", "rs", "rust"}
-MARK = re.compile(r" *<!-- (from|run by): (\S+) -->")
+MARK = re.compile(r" *<!-- (from|test): (\S+) -->")
+FOLLOWED = re.compile(r"^<!-- followed by: (\S+) -->$", re.MULTILINE)
 
 
 def wrong_snippets(page: Path) -> Iterator[str]:
     text = page.read_text()
-    needs_marks = page == README or page in user_pages()
+    followers = [Path(name) for name in FOLLOWED.findall(text)]
+    for test in followers:
+        if not test.is_file() or page.name not in test.read_text():
+            yield f"{page}: {test} does not name this page"
+    needs_marks = not followers and (page == README or page in user_pages())
     for block in BLOCK.finditer(text):
         before = ["", *text[: block.start()].splitlines()]
         place = f"{page}:{len(before)}"
         if mark := MARK.fullmatch(before[-1]):
-            if fault := fault_of(block["code"], page, mark[1], Path(mark[2])):
+            if mark[1] == "from" and (fault := fault_of(block["code"], page, Path(mark[2]))):
                 yield f"{place}: {fault}"
         elif needs_marks and block["language"] in LANGUAGES:
-            yield f"{place}: write <!-- from: PATH --> or <!-- run by: PATH --> in the line before this block"
+            yield f"{place}: write <!-- from: PATH --> or <!-- test: NAME --> in the line before this block"
 
 
-def fault_of(code: str, page: Path, kind: str, file: Path) -> str | None:
+def fault_of(code: str, page: Path, file: Path) -> str | None:
     if not file.is_file():
         return f"there is no file {file}"
-    if kind == "run by":
-        return None if page.stem in file.read_text() else f"{file} does not name this page"
     if page == README and code != file.read_text():
         return f"this block must be an exact copy of {file}"
     # `in` consumes the iterator up to the line that it finds.

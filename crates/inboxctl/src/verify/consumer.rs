@@ -23,7 +23,7 @@ const NO_INBOX_ANSWERED: &str = "No probe was sent, because no inbox responded t
 const MISSING_RECORD_PATTERN: &str = r"(?i)^$|index|undefined|not iterable|unpack|\bNone\b|record|empty|too.small|too.short|at least";
 
 pub(super) const SEE_LOG_HINT: &str =
-    "For more details, see the function's log and the guide \"Connecting\".";
+    "For more details, see the function's log and docs/guide/connecting.md.";
 
 /// A function whose inbox has answered a direct invocation, and therefore recognizes probes. A
 /// *probe* is a test message whose key the inbox commits without running the handler.

@@ -1,5 +1,6 @@
 //! `inboxctl calls`, and what other commands say about calls.
 
+use crate::marked::marked;
 use crate::redrive::sqs;
 use crate::support::{World, with_aws};
 use serde_json::{Value, json};
@@ -30,11 +31,7 @@ impl World {
     }
 
     /// Runs a block of the runbook's section about an outage, as it is printed.
-    fn run_outage_block(&self, folder: &Path, number: usize, via: &str) {
-        let page = include_str!("../../../../docs/runbooks/redrive.md");
-        let (_, section) = page.split_once("### Many calls after an outage").unwrap();
-        let block = section.split("```bash").nth(number).unwrap();
-        let (script, _) = block.split_once("```").unwrap();
+    fn run_outage_block(&self, folder: &Path, script: &str, via: &str) {
         let script = format!("inboxctl() {{ \"$PROGRAM\" \"$@\"; }}\n{script}");
         let output = Command::new("bash")
             .args(["-ec", &script])
@@ -282,10 +279,17 @@ async fn a_word_that_is_not_an_attempt_changes_nothing() {
 #[tokio::test]
 async fn the_runbook_accepts_lists_with_crlf_a_byte_order_mark_and_blank_lines() {
     for start in ["\u{feff}", "\u{feff}\r\n", "\n"] {
-        for (block, file, result, decision) in [
-            (2, "attempts.txt", "", json!({"state": "call"})),
+        for (script, via, file, result, decision) in [
             (
-                3,
+                marked("outage-resolve"),
+                "--yes",
+                "attempts.txt",
+                "",
+                json!({"state": "call"}),
+            ),
+            (
+                marked("outage-results"),
+                "",
                 "results.txt",
                 " ch 1",
                 json!({"state": "done", "result": "ch 1", "kind": "text"}),
@@ -299,7 +303,7 @@ async fn the_runbook_accepts_lists_with_crlf_a_byte_order_mark_and_blank_lines()
             let folder = tempfile::tempdir().unwrap();
             let list = format!("{start}{ENDED}{result}\r\n\r\n \t\n\n{RUNNING}{result}\r\n\r\n");
             std::fs::write(folder.path().join(file), list).unwrap();
-            world.run_outage_block(folder.path(), block, if block == 2 { "--yes" } else { "" });
+            world.run_outage_block(folder.path(), &script, via);
             assert_eq!(world.line("calls --json").json()["calls"], json!([]));
             assert_eq!(world.redeliver_order().await, decision);
         }
@@ -415,7 +419,7 @@ async fn the_runbook_resolves_the_200_calls_of_an_outage_and_no_others() {
     let rows = list.lines().filter(|row| row.contains("2026-01-31"));
     let attempts: Vec<_> = rows.filter_map(|row| row.split(' ').next()).collect();
     std::fs::write(folder.path().join("attempts.txt"), attempts.join("\n")).unwrap();
-    world.run_outage_block(folder.path(), 2, "--yes");
+    world.run_outage_block(folder.path(), &marked("outage-resolve"), "--yes");
     let left = world.line("calls --json").json();
     assert_eq!(left["calls"].as_array().unwrap().len(), 2);
 
@@ -425,7 +429,7 @@ async fn the_runbook_resolves_the_200_calls_of_an_outage_and_no_others() {
         format!("{ENDED} {result}"),
     )
     .unwrap();
-    world.run_outage_block(folder.path(), 3, "");
+    world.run_outage_block(folder.path(), &marked("outage-results"), "");
     assert_eq!(world.redeliver_order().await["result"], result);
 }
 

@@ -19,6 +19,8 @@ mod key;
 mod laptop;
 mod letters;
 mod load;
+#[path = "../../../../tests/manual/marked.rs"]
+mod marked;
 mod oldest_unsent;
 mod other_servers;
 mod outdated;

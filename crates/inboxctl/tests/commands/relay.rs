@@ -57,8 +57,8 @@ async fn relay_after(rows: &str, repair: &str) -> (Value, Vec<Request>) {
 
 #[tokio::test]
 async fn the_guides_repair_sends_a_group_to_the_right_queue_in_order() {
-    let guide = include_str!("../../../../docs/runbooks/outbox.md");
-    let repair = guide.lines().find(|it| it.contains("SET destination"));
+    let block = crate::marked::marked("outbox-redirect");
+    let repair = block.lines().find(|it| it.contains("SET destination"));
     let repair = (repair.unwrap())
         .replace("WRONG_ARN", "arn:aws:sqs:eu-west-1:111122223333:wrong.fifo")
         .replace("RIGHT_ARN", "arn:aws:sqs:eu-west-1:111122223333:right.fifo");

@@ -110,7 +110,7 @@ impl Route {
                 "there is a pooler in front of the database, and {evidence}; the inbox has \
                  switched to pooled mode, so set {DB_POOLED}=on, or use Connector::pooled(); a \
                  handler now waits for a lock only as long as the role's lock_timeout or 250 ms, \
-                 and its SET commands can affect other messages: see Connecting in the guide"
+                 and its SET commands can affect other messages: see docs/guide/connecting.md"
             );
         }
     }

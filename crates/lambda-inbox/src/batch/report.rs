@@ -65,7 +65,7 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
             warn,
             "skipped an outbox message because its id was already processed. This is expected \
              after a retry or a restore. If the sender is a clone, or its producer reuses keys, \
-             it may be a new event: see \"Copies and restores\" in the guide \"The outbox\""
+             it may be a new event: see docs/guide/outbox.md#copies-and-restores"
         ),
         (Outcome::Duplicate, _) => line!(info, "duplicate skipped"),
         (Outcome::Busy | Outcome::NotStarted, _) if !is_sqs => line!(info, "record waits"),

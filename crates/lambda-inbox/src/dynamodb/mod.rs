@@ -33,7 +33,7 @@
 //! }
 //! ```
 //!
-//! The "DynamoDB" page of the guide describes the table, the IAM permissions and the limits.
+//! `docs/guide/dynamodb.md` describes the table, the IAM permissions and the limits.
 
 mod attempt;
 mod builder;

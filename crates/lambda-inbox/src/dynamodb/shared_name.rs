@@ -33,7 +33,7 @@ pub(super) fn warn(consumer: &str, item: &Item) {
     tracing::warn!(
         consumer,
         "several functions share the consumer name {consumer}: {} has processed a message from {}. This function skips its own copy, \
-         and ITS WORK NEVER HAPPENS. Follow \"Two functions under one name\" in the guide \"Operating\"",
+         and ITS WORK NEVER HAPPENS. Follow docs/guide/operating.md#two-functions-under-one-name",
         name.unwrap_or("a consumer").escape_debug(),
         text(item, QUEUE).escape_debug()
     );

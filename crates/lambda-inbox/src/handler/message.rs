@@ -206,7 +206,7 @@ impl<T> Message<T> {
 
     /// Returns the maximum time that the handler has left, or `None` for a message from
     /// [`for_test`](Message::for_test). The handler is stopped earlier if other messages of the
-    /// batch are waiting. See "Retries and timeouts" in the guide.
+    /// batch are waiting. See `docs/guide/retries.md`.
     pub fn remaining_time(&self) -> Option<Duration> {
         let deadline = self.handler_deadline?;
         Some(deadline.saturating_duration_since(Instant::now()))

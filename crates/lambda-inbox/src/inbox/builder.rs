@@ -34,7 +34,7 @@ const TIME_LIMIT_MIN: Duration = Duration::from_secs(1);
 /// Configures an [`Inbox`]. See [`Inbox::builder`] for an example.
 ///
 /// Every default is safe on a standard queue. [`Inbox::builder_from_env`] starts from the
-/// environment variables (see "Configuration" in the guide), and these methods override them.
+/// environment variables (see `docs/reference/configuration.md`), and these methods override them.
 #[must_use]
 pub struct InboxBuilder {
     pub(super) consumer: String,
@@ -115,7 +115,7 @@ impl InboxBuilder {
         ///   consumer that the prune job does not list. With this layout, use a single prune job
         ///   for all consumers.
         /// - Any reader of the table, such as `pg_dump`, blocks pruning. To find such a reader, run
-        ///   the query under "Long-running transactions" in the guide, without its condition on
+        ///   the query in `docs/guide/operating.md#long-running-transactions`, without its condition on
         ///   `mode`. Wherever the guide's runbooks refer to the table `inbox`, use `inbox_by_time`.
         /// - To tell whether a stream consumer is still committing, the inbox reads only the
         ///   table's 5,000 newest keys. A consumer that lags far behind the others has no key among
@@ -266,7 +266,7 @@ impl InboxBuilder {
     /// the SQS MessageId.
     ///
     /// Drain the queue and its dead-letter queue before you change the key, or a committed message
-    /// may be processed again. See "Choosing a key" in the guide. If you want all messages to run
+    /// may be processed again. See `docs/guide/choosing-a-key.md`. If you want all messages to run
     /// again, rename the consumer too. Rows with the old keys are harmless.
     pub fn key(mut self, key: impl Into<KeyStrategy>) -> Self {
         self.key_strategy = key.into();
@@ -344,8 +344,8 @@ impl InboxBuilder {
     /// Retries a [poison](crate::Outcome::Poison) or [mismatched](crate::Outcome::Mismatch) message
     /// after `delay`, so that it reaches `maxReceiveCount` sooner, and SQS moves it to the
     /// dead-letter queue without the rest of its FIFO group. The delay must be at least one second.
-    /// By default, such a message is retried after the queue's visibility timeout. See "Poison
-    /// messages" in the guide's `retries.md`.
+    /// By default, such a message is retried after the queue's visibility timeout. See
+    /// `docs/guide/retries.md#poison-messages`.
     ///
     /// The function needs network access to SQS and the `sqs:ChangeMessageVisibility` permission.
     /// This does not enable backoff, and has no effect on a queue without a dead-letter queue.

@@ -26,7 +26,7 @@ const OUTBOX_ID_MODES: &[(&str, OutboxIds)] =
 
 impl Inbox {
     /// Creates an inbox for `consumer` from environment variables, without connecting yet. Only the
-    /// database is required, for example in `DATABASE_URL`. "Configuration" in the guide lists all
+    /// database is required, for example in `DATABASE_URL`. `docs/reference/configuration.md` lists all
     /// variables.
     ///
     /// # Errors

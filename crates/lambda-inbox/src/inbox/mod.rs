@@ -48,7 +48,7 @@ impl Inbox {
     /// ```
     ///
     /// Behind RDS Proxy or PgBouncer in transaction mode, pass a [pooled](Connector::pooled)
-    /// connector, and set the role's timeouts. See "Connecting" in the guide.
+    /// connector, and set the role's timeouts. See `docs/guide/connecting.md`.
     pub fn builder(consumer: impl Into<String>, connector: impl Into<Connector>) -> InboxBuilder {
         InboxBuilder::new(consumer.into(), connector.into())
     }

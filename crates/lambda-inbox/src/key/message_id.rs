@@ -28,7 +28,7 @@ const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 ///
 /// If the message comes from an [outbox](crate::outbox), which may send it twice, the key is the id
 /// in its `inbox-id` attribute, with source `outbox`. Streams and brokers have their own ids, which
-/// are described on the "Other sources" page of the guide.
+/// are described in `docs/guide/other-sources.md`.
 ///
 /// This strategy detects every redelivery by SQS, even if the message is read from its dead-letter
 /// queue. It does not detect a producer that sends twice. AWS's own redrive (StartMessageMoveTask)
@@ -62,7 +62,7 @@ impl MessageId {
     ///
     /// Two different records with the same id are then both processed, and a RabbitMQ message needs
     /// no id. Two identical messages without an id count as one. The keys of other sources do not
-    /// change. See "A key from the content" on the "Other sources" page of the guide.
+    /// change. See `docs/guide/other-sources.md#a-key-from-the-content`.
     #[must_use]
     pub fn with_content(mut self) -> Self {
         self.hashes_content = true;

@@ -20,7 +20,7 @@
 //! }
 //! ```
 //!
-//! The "Redis" page of the guide explains when to use Postgres instead, and the consequences of
+//! `docs/guide/redis.md` explains when to use Postgres instead, and the consequences of
 //! each kind of server failure.
 
 mod builder;

@@ -12,6 +12,8 @@ mod engines;
 mod features;
 mod handlers;
 mod keys;
+#[path = "../../../../tests/manual/marked.rs"]
+mod marked;
 mod observability;
 mod once;
 mod outbox;

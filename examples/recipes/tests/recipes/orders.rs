@@ -1,4 +1,4 @@
-//! The tests that "Testing a handler" in the guide shows.
+//! The tests that `docs/guide/testing.md` shows.
 
 include!("../../snippets/orders.rs");
 

@@ -45,8 +45,8 @@ const NIL_ADVICE =
   "producer's retry is processed again: have the producer set a new id for each event";
 
 const NO_ID =
-  'it has no messageId; the producer must set one, or the function must take its key from a header, the body or the content (see the ' +
-  'guide "Other sources")';
+  'it has no messageId; the producer must set one, or the function must take its key from a header, the body or the content (see ' +
+  'docs/guide/other-sources.md)';
 
 const IDEMPOTENCY_KEYS = '6c616d6264615d698e626f7800000001';
 

@@ -19,7 +19,7 @@ const NOTHING_JOINED =
   'because any other write can happen twice';
 const RETRY =
   "a retry has written nothing in its transaction. If Powertools' makeIdempotent or a similar check is inside the handler, " +
-  'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching". ' +
+  'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See docs/recipes/switching.md. ' +
   'If the handler skips these messages on purpose, ignore this warning. It is logged only once, and the metric handler_warnings counts each case';
 
 /** The consumers for which this process has logged RETRY. @type {Set<string>} */

@@ -34,8 +34,8 @@ def warn_if_shared(invocation: Invocation, message: Message, item: dict[str, Any
     invocation.log(
         "warn",
         f"several functions share the consumer name {invocation.consumer}: {printable(name or 'a consumer')} has processed a message from "
-        f'{printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow "Two functions under one name" in the '
-        'guide "Operating"',
+        f"{printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow "
+        "docs/guide/operating.md#two-functions-under-one-name",
     )
     _count(invocation.consumer, ["shared_names"])
     return True

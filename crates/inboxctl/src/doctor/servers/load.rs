@@ -23,13 +23,13 @@ const CPU_BOUND: [&str; 2] = [
 ];
 const FLUSH_BOUND: [&str; 2] = [
     "Messages spend most of their time waiting for the disk or for a standby.",
-    "# Use a bulk handler or an SQL statement, or read \"One flush\" in the guide \"Rust\"\n\
+    "# Use a bulk handler or an SQL statement, or read docs/guide/rust.md#one-flush\n\
      # and then set LAMBDA_INBOX_ONE_FLUSH=on.",
 ];
 const READ_BOUND: [&str; 2] = [
     "The working set does not fit in the server's memory, because of either the keys or your own tables.",
     "# Use an instance with more memory, or the time-ordered layout, which needs only the newest keys in memory.\n\
-     # See \"The time-ordered layout\" in the guide \"Deploying\".",
+     # See docs/guide/deploying.md#the-time-ordered-layout.",
 ];
 const LOCK_BOUND: [&str; 2] = [
     "Transactions are competing for the same rows, or a long transaction has locked them. A larger server does not help.",

@@ -23,7 +23,7 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
             // by accident when pasting the fix.
             fix: format!(
                 "-- Give each function a name of its own. A new name has no keys, so follow\n\
-                 -- \"Two functions under one name\" in the guide \"Operating\". Only if they do the same work:\n\
+                 -- docs/guide/operating.md#two-functions-under-one-name. Only if they do the same work:\n\
                  -- UPDATE \"{}\".inbox_reader SET is_accepted = true WHERE consumer = '{consumer}';",
                 database.schema
             ),

@@ -254,11 +254,7 @@ async fn a_backup_from_before_the_upgrade_keeps_the_ids_and_a_clone_gets_its_own
         "another installation"
     );
 
-    let guide = include_str!("../../../../../docs/guide/outbox-ids.md");
-    let new_salt = guide
-        .lines()
-        .find(|line| line.starts_with("UPDATE lambda_inbox.outbox_salt"));
-    run(&copy, new_salt.unwrap()).await;
+    run(&copy, &crate::marked::marked("outbox-new-salt")).await;
     migrate(&mut copy.admin().await, &Schema::default())
         .await
         .unwrap();

@@ -85,7 +85,7 @@ def _warn_of_lasting_id(message: Message, log: Log) -> None:
     if message.key and message.key.source == "outbox" and message.key.id.startswith("ffff"):
         text = (
             "skipped an outbox message because its id was already processed. This is expected after a retry or a restore. If the "
-            'sender is a clone, or its producer reuses keys, it may be a new event: see "Copies and restores" in the guide "The outbox"'
+            "sender is a clone, or its producer reuses keys, it may be a new event: see docs/guide/outbox.md#copies-and-restores"
         )
         log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 

@@ -28,8 +28,8 @@ NIL_ADVICE = (
 )
 
 NO_ID = (
-    "it has no messageId; the producer must set one, or the function must take its key from a header, the body or the content (see the "
-    'guide "Other sources")'
+    "it has no messageId; the producer must set one, or the function must take its key from a header, the body or the content (see "
+    "docs/guide/other-sources.md)"
 )
 
 IDEMPOTENCY_KEYS = bytes.fromhex("6c616d6264615d698e626f7800000001")
