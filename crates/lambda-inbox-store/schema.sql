@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 30.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 31.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. docs/reference/schema.md explains each
 -- table and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -99,6 +99,7 @@ CREATE TABLE lambda_inbox.inbox_failure (
     PRIMARY KEY (failed_at, id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_insert_scale_factor=0.05, autovacuum_analyze_scale_factor=0.02);
 CREATE INDEX inbox_failure_consumer ON lambda_inbox.inbox_failure (consumer, failed_at);
+CREATE INDEX inbox_failure_transport_message_id_idx ON lambda_inbox.inbox_failure (transport_message_id);
 
 CREATE TABLE lambda_inbox.inbox_parked (
     id uuid NOT NULL,
@@ -507,6 +508,60 @@ BEGIN
     GET DIAGNOSTICS inserted = ROW_COUNT;
     PERFORM set_config('lock_timeout', lock_timeout, true);
     RETURN CASE WHEN inserted + 1 = jsonb_array_length(messages) THEN transaction_id END;
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.delete_results(consumers text[], cut_off timestamp with time zone, waits_for_keys boolean, max_rows integer, after text)
+ RETURNS text
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET enable_incremental_sort TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+    names text[] := ARRAY(SELECT consumer FROM "lambda_inbox".prune_turns(consumers, after));
+    first_name text := after::json ->> 0;
+    current_name text COLLATE "C" := '';
+    turn integer := 0;
+    since timestamptz;
+    until timestamptz;
+    newest timestamptz;
+    deleted bigint;
+    total bigint := 0;
+    reached text := after;
+BEGIN
+    WHILE total < max_rows AND cut_off IS NOT NULL AND "lambda_inbox".may_delete_keys() LOOP
+        turn := turn + 1;
+        -- Without names, this jumps to the next consumer in the index. It never looks ahead, because that would read deleted rows.
+        current_name := CASE WHEN consumers IS NOT NULL THEN names[turn] WHEN turn = 1 AND first_name IS NOT NULL THEN first_name ELSE (
+            SELECT consumer FROM "lambda_inbox".inbox_call WHERE used_at IS NOT NULL AND consumer > current_name ORDER BY consumer LIMIT 1
+        ) END;
+        EXIT WHEN current_name IS NULL;
+        since := CASE WHEN current_name = first_name THEN after::json ->> 1 ELSE '-infinity' END;
+        -- `cut_off` applies too, because the retention may have been increased since that key was pruned.
+        until := CASE WHEN waits_for_keys IS FALSE THEN cut_off ELSE (
+            SELECT least(pruned_until, cut_off) FROM "lambda_inbox".inbox_retention WHERE consumer = current_name AND pruned_until IS NOT NULL
+        ) END;
+        CONTINUE WHEN until IS NULL;
+        -- A parked or stored record needs its results for as long as it waits, so the consumer's results don't age during that time.
+        until := until - coalesce((
+            SELECT greatest(now() - first_failed_at, '0') FROM "lambda_inbox".inbox_parked WHERE consumer = current_name ORDER BY position LIMIT 1
+        ), '0');
+
+        WITH due AS MATERIALIZED (
+            SELECT ctid FROM "lambda_inbox".inbox_call WHERE consumer = current_name AND used_at BETWEEN since AND until
+            ORDER BY used_at LIMIT max_rows - total FOR UPDATE SKIP LOCKED
+        ), gone AS (
+            DELETE FROM "lambda_inbox".inbox_call WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) RETURNING used_at
+        )
+        SELECT count(*), max(used_at) INTO deleted, newest FROM gone;
+        total := total + deleted;
+        reached := json_build_array(current_name, CASE WHEN total = max_rows THEN newest ELSE until END);
+    END LOOP;
+    RETURN json_build_object('rows', total, 'next', CASE WHEN total = max_rows THEN reached END, 'reached', reached)::text;
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.end_call(consumer text, name text, id text, attempt uuid, result bytea, kind text DEFAULT NULL::text, scope text DEFAULT NULL::text)
@@ -1411,8 +1466,8 @@ DECLARE
     reached timestamptz;
     deleted bigint;
     total bigint := 0;
-    visited text[] := '{}';
-    next_after text;
+    next_key json;
+    results json;
     -- A job that ignores `next` still keeps up if each message makes this many calls.
     results_per_key CONSTANT integer := 4;
 BEGIN
@@ -1457,22 +1512,25 @@ BEGIN
             PERFORM "lambda_inbox".note_prune(turn.consumer, NULL, reached) WHERE deleted > 0;
         END IF;
         total := total + deleted;
-        visited := visited || turn.consumer;
         IF max_rows > 0 AND total = max_rows THEN
-            next_after := json_build_array(turn.consumer, reached);
+            next_key := json_build_array(turn.consumer, reached);
             EXIT;
         END IF;
     END LOOP;
 
-    -- While keys remain, a batch deletes only the results of the consumers that it has visited. After that, it covers all consumers,
-    -- and if results remain, its cursor skips all keys.
+    -- The cursor of the results never passes a consumer that still has expired keys, because deleting those expires more results.
     IF max_rows > 0 THEN
-        deleted := "lambda_inbox".prune_results(CASE WHEN next_after IS NULL THEN consumers ELSE visited END, cut_off, results_per_key * max_rows);
-        IF next_after IS NULL AND deleted = results_per_key * max_rows THEN
-            next_after := json_build_array((SELECT max(name COLLATE "C") FROM unnest(consumers) AS name), cut_off);
+        results := "lambda_inbox".delete_results(
+            ARRAY(SELECT name FROM unnest(consumers) AS name WHERE next_key IS NULL OR name COLLATE "C" <= next_key ->> 0),
+            cut_off, true, results_per_key * max_rows, after::json ->> 2);
+        -- If only results remain, the cursor skips all keys.
+        IF next_key IS NULL AND results ->> 'next' IS NOT NULL THEN
+            next_key := json_build_array((SELECT max(name COLLATE "C") FROM unnest(consumers) AS name), cut_off);
         END IF;
     END IF;
-    RETURN json_build_object('rows', total, 'next', next_after, 'stopped', NULL)::text;
+    RETURN json_build_object('rows', total, 'next',
+        CASE WHEN next_key IS NOT NULL THEN json_build_array(next_key -> 0, next_key -> 1, results -> 'reached')::text END,
+        'stopped', NULL)::text;
 END $function$;
 REVOKE ALL ON FUNCTION lambda_inbox.prune(text[],interval,interval,integer,text) FROM PUBLIC;
 

@@ -55,17 +55,17 @@ impl Run<'_> {
         let mut names = pruned_consumers.unwrap_or_else(|| vec![ALL_CONSUMERS.to_owned()]);
         // Concurrent prunes must lock their rows in the same order, or they could deadlock.
         names.sort();
-        for name in &names {
-            sqlx::query(AssertSqlSafe(format!(
-                "SELECT {}.note_prune($1, $2, NULL)",
-                self.schema.quoted()
-            )))
-            .persistent(false)
-            .bind(name)
-            .bind(self.retention_params.seconds_for(name) - GRACE.as_secs_f64())
-            .execute(&mut *self.connection)
-            .await?;
-        }
+        let seconds_for =
+            |name: &String| self.retention_params.seconds_for(name) - GRACE.as_secs_f64();
+        sqlx::query(AssertSqlSafe(format!(
+            "SELECT {}.note_prune(name, seconds, NULL) FROM unnest($1::text[], $2::float8[]) AS declared (name, seconds)",
+            self.schema.quoted()
+        )))
+        .persistent(false)
+        .bind(&names)
+        .bind(Vec::from_iter(names.iter().map(seconds_for)))
+        .execute(&mut *self.connection)
+        .await?;
         self.declared_consumers = names;
         Ok(())
     }

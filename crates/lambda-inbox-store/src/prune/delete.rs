@@ -26,10 +26,12 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// Describes what to delete from one table. `statement` deletes one slice, and the other fields are
 /// its first two parameters.
-struct Target {
-    statement: String,
-    consumers: Option<Vec<String>>,
-    retention_seconds: f64,
+pub(super) struct Target {
+    pub(super) statement: String,
+    pub(super) consumers: Option<Vec<String>>,
+    pub(super) retention_seconds: f64,
+    /// Whether the report counts the rows and batches. It leaves out the results of calls.
+    pub(super) is_reported: bool,
 }
 
 /// The result of a slice or a batch.
@@ -63,6 +65,7 @@ impl Run<'_> {
                 consumers: Some(vec![pruned.consumer.clone()]),
                 // Subtract the grace period, because the SQL function adds it again.
                 retention_seconds: pruned.kept_seconds - GRACE.as_secs_f64(),
+                is_reported: true,
             };
             let result = match age > pruned.kept_seconds {
                 true => self.delete_in_batches(&target, &mut pruned.rows).await,
@@ -104,6 +107,7 @@ impl Run<'_> {
             statement: sql::prune_table_sql(self.schema, table),
             consumers,
             retention_seconds,
+            is_reported: true,
         };
         let result = self.delete_in_batches(&target, &mut pruned.rows).await;
         (pruned, result)
@@ -111,7 +115,7 @@ impl Run<'_> {
 
     /// Deletes the target's expired rows in batches, oldest first, and adds their number to
     /// `deleted`.
-    async fn delete_in_batches(
+    pub(super) async fn delete_in_batches(
         &mut self,
         target: &Target,
         deleted: &mut u64,
@@ -123,9 +127,12 @@ impl Run<'_> {
                 return Err(EarlyExit::Stopped(stopped));
             }
             *deleted += batch.rows;
-            self.report.rows += batch.rows;
-            if *deleted > 0 && !self.pruner.dry_run {
-                self.report.batches += 1;
+            let has_deleted = *deleted > 0 && !self.pruner.dry_run;
+            if target.is_reported {
+                self.report.rows += batch.rows;
+                self.report.batches += u64::from(has_deleted);
+            }
+            if has_deleted {
                 sleep(self.pruner.pause).await;
             }
             cursor = batch.next;
@@ -137,7 +144,7 @@ impl Run<'_> {
 
     /// Stops the run unless there is time for another batch, which is assumed to take up to twice
     /// as long as the slowest batch so far.
-    pub(super) fn check_time_left(&self) -> Result<(), EarlyExit> {
+    fn check_time_left(&self) -> Result<(), EarlyExit> {
         let time_left = self.time_left();
         if time_left.is_zero() || time_left < self.slowest_batch * 2 {
             return Err(EarlyExit::Stopped(Stopped::Deadline));
@@ -171,8 +178,8 @@ impl Run<'_> {
         }
     }
 
-    /// Runs one batch in its own transaction. The SQL function that deletes the rows also takes the
-    /// prune's advisory lock.
+    /// Runs one batch in its own transaction. The SQL functions `prune` and `prune_log` also take
+    /// the prune's advisory lock.
     async fn attempt_batch(
         &mut self,
         target: &Target,

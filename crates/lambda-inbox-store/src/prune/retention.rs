@@ -189,6 +189,19 @@ impl RetentionParams {
         }
     }
 
+    /// Returns each distinct retention in [`Self::seconds`], with the consumers that have it.
+    pub(super) fn consumers_by_retention(&self) -> Vec<(f64, Vec<String>)> {
+        let mut groups: Vec<(f64, Vec<String>)> = Vec::new();
+        for (consumer, &seconds) in self.consumers.iter().zip(&self.seconds) {
+            let mut existing = groups.iter_mut();
+            match existing.find(|(other, _)| other.total_cmp(&seconds).is_eq()) {
+                Some((_, consumers)) => consumers.push(consumer.clone()),
+                None => groups.push((seconds, vec![consumer.clone()])),
+            }
+        }
+        groups
+    }
+
     /// Returns the longest retention of any consumer that is pruned.
     pub(super) fn longest_seconds(&self) -> f64 {
         let of_others = self.prunes_all.then_some(self.default_seconds);

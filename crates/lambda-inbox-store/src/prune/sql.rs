@@ -1,4 +1,4 @@
-//! The prune's SQL. The functions that it calls are defined in migrations 15, 16 and 28.
+//! The prune's SQL. The functions that it calls are defined in migrations 15, 16 and 31.
 
 use crate::schema::Schema;
 
@@ -61,6 +61,14 @@ pub(super) fn prune_keys_sql(schema: &Schema) -> String {
 pub(super) fn prune_table_sql(schema: &Schema, table: &str) -> String {
     let schema = schema.quoted();
     format!("SELECT {schema}.prune_log('{table}', make_interval(secs => $2), $1, $3, $4)")
+}
+
+/// Returns a query like [`prune_keys_sql`] for the results of calls. A null `$1` selects all
+/// consumers. With `waits_for_keys`, a result stays until the keys of its time have been pruned.
+pub(super) fn delete_results_sql(schema: &Schema, waits_for_keys: bool) -> String {
+    let cut_off = "now() - make_interval(secs => $2)";
+    let schema = schema.quoted();
+    format!("SELECT {schema}.delete_results($1, {cut_off}, {waits_for_keys}, $3, $4)")
 }
 
 /// Returns a query for statistics on the rows that remain after a prune. `$1` lists the consumers,

@@ -7,10 +7,10 @@
 use super::Schema;
 
 /// The oldest schema version that this release works with.
-pub const SCHEMA_VERSION_MIN: i64 = 30;
+pub const SCHEMA_VERSION_MIN: i64 = 31;
 
 /// A function that the migration to [`SCHEMA_VERSION_MIN`] creates.
-const NEWEST_FUNCTION: &str = "publish_again(uuid, text, text, jsonb)";
+const NEWEST_FUNCTION: &str = "delete_results(text[], timestamptz, boolean, integer, text)";
 
 impl Schema {
     /// Returns an SQL condition that is true if the schema has [`SCHEMA_VERSION_MIN`] or later.

@@ -145,6 +145,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "result kinds",
         include_str!("../../migrations/0030_result_kinds.sql"),
     ),
+    (
+        31,
+        "result cursor",
+        include_str!("../../migrations/0031_result_cursor.sql"),
+    ),
 ];
 
 /// The schema version that this build migrates to.
@@ -163,7 +168,7 @@ pub(crate) fn missing_migrations(version: i64) -> impl Iterator<Item = String> {
 /// definition of each function wins. Add every new migration that replaces a function to this list.
 const REPEATABLE_MIGRATIONS: &[i64] = &[
     3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28,
-    29, 30,
+    29, 30, 31,
 ];
 
 /// Returns the SQL that [`migrate`](crate::migrate()) runs, as a script for `psql`. The script is

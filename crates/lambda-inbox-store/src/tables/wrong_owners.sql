@@ -26,6 +26,7 @@ WITH inbox AS (
         'claim_message(text, text, text, bytea, timestamp with time zone, text, interval, interval, text, boolean)',
         'claim_set(text, jsonb, interval, interval)',
         'commit_in_two_phases()',
+        'delete_results(text[], timestamp with time zone, boolean, integer, text)',
         'end_call(text, text, text, uuid, bytea, text, text)',
         'failed_before(text, uuid[])',
         'find_attempt(text, text, text)',

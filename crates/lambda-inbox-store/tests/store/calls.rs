@@ -285,8 +285,8 @@ async fn no_function_reads_more_because_the_table_has_grown() {
         "unknown_calls('other', NULL, 100)".to_owned(),
         format!("unknown_calls(NULL, '{SECOND}', 100)"),
         format!("resolve_call('{SECOND}', true)"),
-        "prune_calls('{shop}', now(), 100)".to_owned(),
-        "prune_calls(NULL, now() - interval '1 day', 100)".to_owned(),
+        "delete_results('{shop}', now(), false, 100, NULL)".to_owned(),
+        "delete_results(NULL, now() - interval '1 day', false, 100, NULL)".to_owned(),
     ];
     let mut world = World::new().await;
     // The statistics and the cached plans date from when the table had a single row.

@@ -3,7 +3,7 @@
 use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
 use lambda_inbox_store::Retention;
 use serde_json::Value;
-use sqlx::{Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 /// Adds results that were last used `age` days ago.
 async fn add_results(world: &mut World, consumer: &str, count: u32, age: u32) {
@@ -122,8 +122,8 @@ async fn the_rust_prune_deletes_results_even_if_no_key_is_due() {
 #[tokio::test]
 async fn only_a_role_that_may_delete_keys_prunes_results() {
     let mut world = World::new().await;
-    add_results_of_pruned_keys(&mut world, "shop", 1).await;
-    for (privilege, left) in [("INSERT", 1), ("DELETE", 0)] {
+    add_results_of_pruned_keys(&mut world, "shop", 2).await;
+    for (privilege, deleted) in [("INSERT", 0), ("DELETE", 1)] {
         let options = world.database.create_role(&[]).await.unwrap();
         let role = options.get_username();
         let grants = format!(
@@ -131,9 +131,20 @@ async fn only_a_role_that_may_delete_keys_prunes_results() {
         );
         world.run(grants).await;
         let mut connection = PgConnection::connect_with(&options).await.unwrap();
-        let prune = sqlx::raw_sql("SELECT lambda_inbox.prune_results('{shop}', now(), 10)");
-        prune.execute(&mut connection).await.unwrap();
-        assert_eq!(world.count("inbox_call").await, left, "{privilege}");
+        // The Rust prune of release 0.1.10 calls the second function.
+        for call in [
+            "delete_results('{shop}', now(), true, 1, NULL)",
+            "prune_results('{shop}', now(), 1)",
+        ] {
+            let before = world.count("inbox_call").await;
+            let prune = sqlx::raw_sql(AssertSqlSafe(format!("SELECT lambda_inbox.{call}")));
+            prune.execute(&mut connection).await.unwrap();
+            assert_eq!(
+                before - world.count("inbox_call").await,
+                deleted,
+                "{privilege}: {call}"
+            );
+        }
     }
 }
 
@@ -144,13 +155,13 @@ async fn a_role_with_its_own_execute_privileges_can_prune_after_the_migration() 
     let options = world.database.create_role(&[]).await.unwrap();
     let role = options.get_username();
     let before_the_migration = format!(
-        "DROP FUNCTION lambda_inbox.prune_results; \
+        "DROP FUNCTION lambda_inbox.delete_results; \
          GRANT USAGE ON SCHEMA lambda_inbox TO \"{role}\"; \
          GRANT ALL ON ALL TABLES IN SCHEMA lambda_inbox TO \"{role}\"; \
          GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA lambda_inbox TO \"{role}\""
     );
     world.run(before_the_migration).await;
-    let migration = include_str!("../../migrations/0028_expired_results.sql");
+    let migration = include_str!("../../migrations/0031_result_cursor.sql");
     world.run(migration).await;
     let revoke = "REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA lambda_inbox FROM PUBLIC";
     world.run(revoke).await;
@@ -159,4 +170,22 @@ async fn a_role_with_its_own_execute_privileges_can_prune_after_the_migration() 
     let prune = sqlx::raw_sql("SELECT lambda_inbox.prune('{shop}', '14 days', '1 day')");
     prune.execute(&mut connection).await.unwrap();
     assert_eq!(world.count("inbox_call").await, 0);
+}
+
+#[tokio::test]
+async fn the_migration_indexes_the_failure_log_only_if_that_is_quick() {
+    const INDEX: &str = "lambda_inbox.inbox_failure_transport_message_id_idx";
+    let mut world = World::new().await;
+    for (rows, expected) in [(10, 1), (20_000, 0)] {
+        let fill = format!(
+            "DROP INDEX {INDEX}; INSERT INTO lambda_inbox.inbox_failure (consumer, outcome, error, receive_count) \
+             SELECT 'shop', 'failed', repeat('x', 1800), 1 FROM generate_series(1, {rows})"
+        );
+        world.run(fill).await;
+        world
+            .run(include_str!("../../migrations/0031_result_cursor.sql"))
+            .await;
+        let indexes = format!("SELECT count(to_regclass('{INDEX}'))");
+        assert_eq!(world.number(indexes).await, expected);
+    }
 }

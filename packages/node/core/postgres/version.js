@@ -5,10 +5,10 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 30;
+const SCHEMA_VERSION_MIN = 31;
 
 /** A function that the migration to that version creates. */
-const NEWEST_FUNCTION = 'publish_again(uuid, text, text, jsonb)';
+const NEWEST_FUNCTION = 'delete_results(text[], timestamptz, boolean, integer, text)';
 
 const OUTDATED =
   `the inbox's tables are older than schema version ${SCHEMA_VERSION_MIN}, which this release needs: ` +

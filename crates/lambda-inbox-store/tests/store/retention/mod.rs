@@ -3,7 +3,9 @@
 mod declared;
 mod failures;
 mod functions;
+mod growth;
 mod layout;
+mod model;
 mod partitions;
 mod prune;
 pub(crate) mod support;

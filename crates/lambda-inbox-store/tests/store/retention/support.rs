@@ -113,6 +113,27 @@ impl World {
             .unwrap()
     }
 
+    /// Repeats the call of an SQL function, with each `next` as `$1`, until none is left. Returns
+    /// how many rows and index entries of `inbox_call` it has read.
+    pub(crate) async fn follow_cursor(&mut self, call: &str) -> i64 {
+        const READ: &str = "SELECT sum(pg_stat_get_xact_tuples_returned(oid))::int8 FROM pg_class WHERE relname LIKE 'inbox_call%'";
+        let sql = format!("SELECT lambda_inbox.{call}::json ->> 'next'");
+        let mut after: Option<String> = None;
+        let mut read = 0;
+        for _ in 0..1_000 {
+            self.run("BEGIN").await;
+            read -= self.number(READ).await;
+            let query = sqlx::query_scalar(AssertSqlSafe(sql.as_str())).bind(after);
+            after = query.fetch_one(&mut self.connection).await.unwrap();
+            read += self.number(READ).await;
+            self.run("COMMIT").await;
+            if after.is_none() {
+                return read;
+            }
+        }
+        panic!("{call} does not finish");
+    }
+
     /// Prunes on a connection of its own.
     pub(crate) async fn prune(&self, builder: PrunerBuilder) -> PruneReport {
         self.try_prune(builder).await.unwrap()

@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 30
+SCHEMA_VERSION_MIN = 31
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "publish_again(uuid, text, text, jsonb)"
+NEWEST_FUNCTION = "delete_results(text[], timestamptz, boolean, integer, text)"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
