@@ -17,14 +17,19 @@ use crate::server::Server;
 pub(super) const CONSUMER: &str = "bench";
 const BATCH: usize = 1_000;
 const ROUNDS: usize = 5;
+/// An index page holds about 100 keys, so five random claims per page leave under 1% untouched.
+const ROWS_PER_WARM_UP_CLAIM: u64 = 20;
 const LONG: Duration = Duration::from_secs(60);
 const LOG_POSITION: &str = "SELECT pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0')::float8";
 
-/// Returns claims per second, and log bytes per claim. The bytes are those of the first batch after a
-/// checkpoint, when each page that it touches is logged as a whole.
+/// Returns claims per second between checkpoints, and log bytes per claim right after one.
+///
+/// After a checkpoint, the first change to each page logs the whole page. A busy server spreads that
+/// cost over minutes, but it would dominate a short window, so the rate is measured afterwards.
 pub(super) async fn measure(
     server: &mut Server,
     layout: Layout,
+    rows: u64,
     window: Duration,
 ) -> Result<(f64, f64)> {
     let table = Table {
@@ -35,17 +40,12 @@ pub(super) async fn measure(
     let store = Store::new(server.cluster.options(), table, NonZeroUsize::MIN);
     let slot = store.slot().await;
     let mut connection = slot.fresh_connection(Instant::now() + LONG).await?;
-    // The first batches plan the statement and fetch pages.
-    for _ in 0..3 {
+    // The first batches plan the statement, and fetch and log the pages of the index.
+    for _ in 0..3 + rows / ROWS_PER_WARM_UP_CLAIM / BATCH as u64 {
         connection = commit(connection, &batch()?).await?;
     }
-    let (mut bytes, mut rates) = (Vec::new(), Vec::new());
+    let mut rates = Vec::new();
     for _ in 0..ROUNDS {
-        server.run("CHECKPOINT").await?;
-        let before: f64 = server.value(LOG_POSITION).await?;
-        connection = commit(connection, &batch()?).await?;
-        bytes.push((server.value::<f64>(LOG_POSITION).await? - before) / BATCH as f64);
-
         let (mut claimed, mut time) = (0, Duration::ZERO);
         while time < window {
             let entries = batch()?;
@@ -55,6 +55,14 @@ pub(super) async fn measure(
             claimed += BATCH;
         }
         rates.push(claimed as f64 / time.as_secs_f64());
+    }
+
+    let mut bytes = Vec::new();
+    for _ in 0..ROUNDS {
+        server.run("CHECKPOINT").await?;
+        let before: f64 = server.value(LOG_POSITION).await?;
+        connection = commit(connection, &batch()?).await?;
+        bytes.push((server.value::<f64>(LOG_POSITION).await? - before) / BATCH as f64);
     }
     Ok((median(&rates), median(&bytes).round()))
 }

@@ -39,7 +39,7 @@ pub(crate) async fn measure(large: bool, window: Duration, summary: &mut Summary
         for &(size, rows) in sizes {
             eprintln!("{name}, {rows} rows ...");
             fill(&mut server, layout, rows).await?;
-            let (rate, log_bytes) = claims::measure(&mut server, layout, window).await?;
+            let (rate, log_bytes) = claims::measure(&mut server, layout, rows, window).await?;
             let ratio = rate / *empty.get_or_insert(rate);
             summary.add(format!("wal_bytes_per_claim_{size}_{name}"), log_bytes);
             if rows > 0 {
