@@ -36,8 +36,9 @@ impl File {
         let (root, has_more_documents) = match serde_json::from_str(&text) {
             Ok(root) => (root, false),
             Err(_) => {
-                let yaml::Marked { documents, .. } = yaml::read(&text)
-                    .map_err(|error| format!("{path_text} cannot be read as YAML or JSON: {error}"))?;
+                let yaml::Marked { documents, .. } = yaml::read(&text).map_err(|error| {
+                    format!("{path_text} cannot be read as YAML or JSON: {error}")
+                })?;
                 let mut values = documents
                     .iter()
                     .map(yaml::to_json)
