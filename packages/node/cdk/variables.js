@@ -6,7 +6,7 @@ const { Aspects } = require('aws-cdk-lib');
 const { CfnEventSourceMapping } = require('aws-cdk-lib/aws-lambda');
 const { resourceOf, unqualified, variablesOf } = require('./resource');
 
-/** @import { Function, IFunction } from 'aws-cdk-lib/aws-lambda' */
+/** @import { IFunction } from 'aws-cdk-lib/aws-lambda' */
 
 const REPORTS_FAILURES = 'LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES';
 
@@ -15,7 +15,7 @@ const REPORTS_FAILURES = 'LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES';
  * @type {(target: IFunction, name: string, applies?: () => boolean) => void}
  */
 function enable(target, name, applies = () => true) {
-  const consumer = /** @type {Function} */ (unqualified(target));
+  const consumer = /** @type {import('aws-cdk-lib/aws-lambda').Function} */ (unqualified(target));
   if (!resourceOf(consumer)) return;
   Aspects.of(consumer).add({
     visit(it) {
@@ -29,7 +29,8 @@ function enable(target, name, applies = () => true) {
  * @param {IFunction} target
  */
 function declareBatchItemFailures(target) {
-  const mappings = () => [target, unqualified(target)].flatMap((it) => it.node.findAll()).filter((it) => it instanceof CfnEventSourceMapping);
+  const mappings = () =>
+    [target, unqualified(target)].flatMap((it) => it.node.findAll()).filter((it) => it instanceof CfnEventSourceMapping);
   enable(target, REPORTS_FAILURES, () => mappings().every((it) => it.functionResponseTypes || it.startingPosition || it.queues));
 }
 

@@ -15,7 +15,9 @@ async function checkRoutes(destinations) {
     const operation = address.service === 'sqs' ? 'GetQueueAttributes' : 'GetTopicAttributes';
     await call(await clientOf(address), address, operation, {}, Date.now() + WAIT_MS).catch((error) => {
       if (error?.$metadata?.httpStatusCode) return;
-      throw new Error(`the network has no route to ${address.arn}; add a VPC endpoint for its service, or a NAT gateway (${textOf(error)})`);
+      throw new Error(
+        `the network has no route to ${address.arn}; add a VPC endpoint for its service, or a NAT gateway (${textOf(error)})`,
+      );
     });
   }
 }
