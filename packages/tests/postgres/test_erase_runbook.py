@@ -72,7 +72,7 @@ class Runbook(unittest.TestCase):
         for language in CALLERS:
             self.assertEqual(self.deliver(language, first)["delivered"], "duplicate")
             again = self.deliver(language, order({"id": "repeated"}))
-            self.assertEqual((again["delivered"], again["value"]), ("processed", PLACEHOLDER))
+            self.assertEqual((again["delivered"], again.get("value")), ("processed", PLACEHOLDER), again)
 
     def test_erasing_keeps_other_peoples_rows_and_unfinished_work(self):
         for id, result in ("order-7", "Ada"), ("order-1", "ADA+shop@example.com"), ("order-70", "Bob"):
