@@ -223,7 +223,7 @@ BEGIN
             'its option `shared`', label, to_json(stored.scope), to_json($7)));
     ELSIF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind);
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt);
     ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -1784,9 +1784,7 @@ CREATE OR REPLACE FUNCTION lambda_inbox.publish_again(id uuid, group_id text, bo
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
 BEGIN
-    IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user), '"lambda_inbox".outbox', 'INSERT') THEN
-        RAISE insufficient_privilege USING MESSAGE = 'publishing requires the INSERT privilege on the table outbox';
-    ELSIF NOT EXISTS (
+    IF NOT EXISTS (
         SELECT FROM "lambda_inbox".outbox AS o
         WHERE o.id = $1 AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM ($2, $3, $4 - 'traceparent')
     ) THEN
@@ -2016,8 +2014,7 @@ BEGIN
         RAISE object_in_use USING MESSAGE = format(
             'the attempt %s may still be running: wait %s s, and then ask the service again', $1, ceil(seconds_left));
     ELSIF is_done THEN
-        UPDATE "lambda_inbox".inbox_call SET result = $3, used_at = clock_timestamp(),
-            result_kind = coalesce($4, CASE WHEN $3 = '' THEN 'missing' END)
+        UPDATE "lambda_inbox".inbox_call SET result = $3, result_kind = $4, used_at = clock_timestamp()
         WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
     ELSE
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);

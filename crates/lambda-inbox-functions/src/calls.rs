@@ -50,19 +50,18 @@ pub enum CallResolution {
     Done {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
-        /// The string that `once` returns to the handler, such as the charge's ID. Without a result,
-        /// a handler that needs one fails. This also supplies the missing result of a call that is
-        /// already done.
+        /// The string that `once` returns to the handler, such as the charge's ID. This also
+        /// supplies the missing result of a call that is already done.
         #[cfg_attr(feature = "clap", arg(long, value_name = "VALUE"))]
-        result: Option<String>,
+        result: String,
         /// Whether the result is the JSON of any value, instead of a string.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        #[cfg_attr(feature = "clap", arg(long, requires = "result"))]
+        #[cfg_attr(feature = "clap", arg(long))]
         is_json: bool,
         /// Overwrite the result if the call already has one.
         // Omitted if false, because an older operate function refuses unknown fields.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        #[cfg_attr(feature = "clap", arg(long, requires = "result"))]
+        #[cfg_attr(feature = "clap", arg(long))]
         replace: bool,
     },
     /// Record that the service has not acted, so that the next delivery makes the call
@@ -76,7 +75,7 @@ pub enum CallResolution {
 // These constructors exist for `inboxctl`, and are not stable.
 #[doc(hidden)]
 impl CallResolution {
-    pub fn done(attempt: String, result: Option<String>, is_json: bool, replace: bool) -> Self {
+    pub fn done(attempt: String, result: String, is_json: bool, replace: bool) -> Self {
         Self::Done {
             attempt,
             result,
@@ -120,7 +119,7 @@ async fn list_or_resolve(
             result,
             is_json,
             ..
-        }) => (Some(attempt), Some(result_of(result.as_deref(), *is_json)?)),
+        }) => (Some(attempt), Some(result_of(result, *is_json)?)),
         Some(CallResolution::NotDone { attempt }) => (Some(attempt), None),
         None => (None, None),
     };
@@ -134,7 +133,7 @@ async fn list_or_resolve(
         && let Some(CallResolution::Done {
             attempt, replace, ..
         }) = &command.resolve
-        && let Some(result) = result.filter(|result| **result != CallResult::MISSING)
+        && let Some(result) = result
     {
         let new = NewResult {
             attempt,
@@ -173,16 +172,14 @@ async fn list_or_resolve(
 }
 
 /// Returns the result to store. The errors do not quote it, because they may be logged.
-fn result_of(text: Option<&str>, is_json: bool) -> Result<CallResult, FunctionError> {
-    let Some(text) = text else {
-        return Ok(CallResult::MISSING);
-    };
+fn result_of(text: &str, is_json: bool) -> Result<CallResult, FunctionError> {
     let is_valid_json = serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
     let kind = match is_json {
         true if is_valid_json => ResultKind::Json,
         true => return Err(FunctionError::ResultNotJson),
-        // A handler that expects an object could commit without noticing that it has a string.
-        false if is_valid_json && text.trim_start().starts_with(['{', '[']) => {
+        // A handler that expects an object or a boolean could commit without noticing that it has a
+        // string. Digits are accepted, because many IDs consist of them.
+        false if is_valid_json && text.trim().parse::<f64>().is_err() => {
             return Err(FunctionError::ResultLooksLikeJson);
         }
         false => ResultKind::Text,

@@ -190,9 +190,9 @@ pub enum FunctionError {
     /// The result for `calls done` was declared as JSON, but is not valid.
     #[error("the result is not valid JSON: correct it, or pass a string with --result")]
     ResultNotJson,
-    /// The result for `calls done` was declared as a string, but is a JSON object or array.
+    /// The result for `calls done` was declared as a string, but looks like JSON.
     #[error(
-        "the result is a JSON object or array, but --result would store it as a string: use \
+        "the result looks like JSON, but --result would store it as a string: use \
          --result-json instead, with a JSON string if the call really returns this text"
     )]
     ResultLooksLikeJson,

@@ -70,7 +70,7 @@ pub struct CallResult {
 }
 
 impl CallResult {
-    /// The result of a call that is done, but whose value could not be stored or is not known.
+    /// The result of a call that is done, but whose value could not be stored.
     pub const MISSING: Self = Self::new(ResultKind::Missing, String::new());
 
     /// Creates a result of the given kind.
@@ -109,7 +109,13 @@ pub enum CallState {
     /// The attempt is on disk and on the synchronous standbys, so the call may be made.
     Call,
     /// The service has already acted.
-    Done(CallResult),
+    Done {
+        /// The stored result.
+        #[serde(flatten)]
+        result: CallResult,
+        /// The ID of the attempt, which an operator needs in order to replace the result.
+        attempt: String,
+    },
     /// A message with another scope has recorded the call.
     OtherScope {
         /// The explanation for the log, which names both scopes.
@@ -127,11 +133,6 @@ pub enum CallState {
         /// The explanation for the log, which names the commands that resolve the call.
         reason: String,
     },
-}
-
-#[derive(Deserialize)]
-struct Found {
-    attempt: Option<String>,
 }
 
 impl Store {
@@ -183,13 +184,6 @@ impl Store {
             .text(call.scope.as_deref());
         self.query_on_spare("end_call(?1, ?2, ?3, ?4, ?5, ?6, ?7)", &arguments, until)
             .await
-    }
-
-    /// Returns the ID of the call's stored attempt, or `None` if the query fails.
-    pub async fn find_attempt(&self, call: &CallAttempt, until: Instant) -> Option<String> {
-        let arguments = call.arguments();
-        let query = self.query_on_spare::<Found>("find_attempt(?1, ?2, ?3)", &arguments, until);
-        query.await.ok()?.attempt
     }
 
     /// Calls an SQL function in its own transaction, and parses its JSON result. The functions are

@@ -25,6 +25,7 @@ class Log(SideBySide):
         self.assertEqual([(line["level"].lower(), line["message"], line["outcome"]) for line in lines], expected)
         about = [("payments", it["messageId"], key) for it, key in zip(batch, "aabcd")]
         self.assertEqual([(line["consumer"], line["message_id"], line["key"]) for line in lines], about[-len(expected) :])
+        self.assertEqual({line["scope"] for line in lines}, {"/id"})
 
     def json_lines(self, function):
         return [line["fields"] | {"level": line["level"]} for line in function.lines("fields")]

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import unittest
 import uuid
+from unittest.mock import ANY
 
 import psycopg
 from support import Database, find_program
@@ -29,7 +30,7 @@ class Runbooks(unittest.TestCase):
         return database
 
     def assert_has_the_calls(self, database: Database, consumer: str) -> None:
-        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1", "kind": "text"})
+        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1", "kind": "text", "attempt": ANY})
         self.assertEqual(database.one(f"SELECT scope FROM lambda_inbox.inbox_call WHERE (consumer, id) = ('{consumer}', 'paid')"), "north")
         self.assertEqual(begin(database, consumer, "lost")["state"], "unknown")
 
@@ -38,7 +39,7 @@ class Runbooks(unittest.TestCase):
             self.database.connection.execute(marked("rename-copy-calls"))
         self.assert_has_the_calls(self.database, "billing")
         self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2', 'text')")
-        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2", "kind": "text"})
+        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2", "kind": "text", "attempt": ANY})
         self.assert_has_the_calls(self.database, "payments")
 
     def copy_calls_to(self, restored: Database) -> None:
@@ -67,7 +68,9 @@ class Runbooks(unittest.TestCase):
 
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
         self.database.connection.execute(marked("restore-record-call"))
-        self.assertEqual(begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT", "kind": "text"})
+        self.assertEqual(
+            begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT", "kind": "text", "attempt": ANY}
+        )
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:
         result = json.dumps("line\n" * 200)
@@ -91,7 +94,8 @@ class Runbooks(unittest.TestCase):
         with self.assertRaisesRegex(psycopg.Error, "no scope"):
             self.database.connection.execute(change)
         self.database.connection.execute("UPDATE lambda_inbox.inbox_call SET scope = 'south' WHERE id = '8'")
-        for _ in range(2):
+        self.database.connection.execute(change)
+        with self.assertRaisesRegex(psycopg.Error, "already"):
             self.database.connection.execute(change)
         self.assertEqual(
             [state("'north'", "north/7"), state("'south'", "south/8"), state("'south'", "south/7")], ["unknown", "unknown", "call"]

@@ -312,7 +312,7 @@ def released(consumer, url, options):
 
 class Printer(logging.Handler):
     def emit(self, record):
-        fields = {name: getattr(record, name, None) for name in ("consumer", "message_id", "key", "outcome", "reason")}
+        fields = {name: getattr(record, name, None) for name in ("consumer", "message_id", "key", "scope", "outcome", "reason")}
         show(own=fields | {"level": record.levelname.lower().removesuffix("ing"), "message": record.getMessage()})
 
 

@@ -17,7 +17,7 @@ async def until_a_failure_waits():
 
 
 class Concurrent(Calling):
-    def run_during_failure(self, during, then):
+    def run_during_failure(self, during, then, outcome="processed"):
         """Starts a slow call and a refused one. The slow call ends after `during` has started some work, which `then` gets."""
 
         async def work(context):
@@ -41,7 +41,7 @@ class Concurrent(Calling):
             await running
             await then(later)
 
-        self.assert_ends(self.send(self.function("async connect", work)), "processed")
+        self.assert_ends(self.send(self.function("async connect", work)), outcome)
 
     async def start_later_call(self, context):
         await until_a_failure_waits()
@@ -53,7 +53,7 @@ class Concurrent(Calling):
             with suppress(asyncio.CancelledError):
                 await later
 
-        self.run_during_failure(self.start_later_call, cancel)
+        self.run_during_failure(self.start_later_call, cancel, outcome="failed")
         self.assertEqual(self.charges, ["inner 1", "inner 2", "slow"])
         self.assertCountEqual(self.stored(), self.charges)
 
@@ -160,5 +160,5 @@ class Concurrent(Calling):
             calls = (context.once(partial(self.charge, id) if id % 3 else raising(OSError()), id) for id in range(30))
             await asyncio.gather(*calls, return_exceptions=True)
 
-        self.assert_ends(self.send(self.function("async connect", work)), "processed")
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", "continued without a call's result")
         self.assertCountEqual(self.charges, [id for id in range(30) if id % 3])

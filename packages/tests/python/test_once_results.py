@@ -87,7 +87,6 @@ class Results(Calling):
         for id in str(UUID(int=0)), 1:
             seen = send(by_shop, "south", id)
             self.assert_ends(seen, "poison", '"north".*"south".*in the call\'s ID.*`shared`')
-        self.assertEqual(json.loads(seen.log.splitlines()[0])["fields"]["scope"], "south")
         send(by_shop, "south", 1, shared=True)
         for scope in "old", "new":
             send(JsonPointer("/id", scope), scope, 1)

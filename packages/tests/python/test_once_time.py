@@ -221,7 +221,7 @@ class Time(Calling):
             task.cancel()
             await asyncio.sleep(0.2)
 
-        self.assert_ends(self.send(self.function("async connect", work)), "processed")
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", "was cancelled")
         self.assertEqual((self.charges, self.stored()), ([], {}))
 
     def test_the_process_exits_if_a_calls_thread_outlasts_the_invocation(self):

@@ -27,7 +27,9 @@ impl World {
     /// Returns the decision for another delivery of the order whose attempt has ended.
     async fn redeliver_order(&self) -> Value {
         let attempt = "0197a1c2-6c2e-7d41-9c1a-222222222222";
-        self.begin_charge("payments", "order-7", attempt, 0.0).await
+        let mut state = self.begin_charge("payments", "order-7", attempt, 0.0).await;
+        state.as_object_mut().unwrap().remove("attempt");
+        state
     }
 
     /// Runs a block of the runbook's section about an outage, as it is printed.
@@ -99,8 +101,8 @@ async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
             json!({"state": "done", "result": "-7", "kind": "json"}),
         ),
         (
-            &["done", ENDED],
-            json!({"state": "done", "result": "", "kind": "missing"}),
+            &["done", ENDED, "--result-json", "null"],
+            json!({"state": "done", "result": "null", "kind": "json"}),
         ),
         (&["not-done", ENDED], json!({"state": "call"})),
     ] {
@@ -140,13 +142,13 @@ async fn what_cannot_be_resolved_is_refused_before_the_prompt() {
     let world = world().await;
     for (line, reason) in [
         (format!("not-done {RUNNING}"), "may still be running"),
-        (format!("done {RUNNING}"), "may still be running"),
+        (format!("done {RUNNING} --result="), "may still be running"),
         (
-            format!("done {ENDED} --consumer billing"),
+            format!("done {ENDED} --result= --consumer billing"),
             "no selected call",
         ),
         (
-            format!("--consumer billing done {ENDED}"),
+            format!("--consumer billing done {ENDED} --result="),
             "no selected call",
         ),
     ] {
@@ -164,7 +166,10 @@ async fn an_id_cannot_control_the_terminal_and_is_exact_in_json() {
     let world = World::migrated().await;
     let id = "a\u{1b}[2K\nb";
     world.begin_charge("payments", id, ENDED, 0.0).await;
-    for line in ["calls".to_owned(), format!("calls done {ENDED} --dry-run")] {
+    for line in [
+        "calls".to_owned(),
+        format!("calls done {ENDED} --result= --dry-run"),
+    ] {
         let output = world.line(&line).good();
         assert!(output.contains(r"a\u{1b}[2K\nb"), "{output}");
     }
@@ -177,7 +182,9 @@ async fn status_reports_only_calls_that_have_ended_and_stops_counting() {
     let counts = json!({"exactly": 1});
     assert_eq!(world.line("status --json").json()["unknown_calls"], counts);
     assert!(world.line("status").good().contains("unknown outcome: 1;"));
-    world.line(&format!("calls done {ENDED} --yes")).good();
+    world
+        .line(&format!("calls done {ENDED} --result= --yes"))
+        .good();
     assert!(!world.line("status").good().contains("unknown outcome"));
 
     let many = "INSERT INTO lambda_inbox.inbox_call SELECT 'audit', 'mail', n, gen_random_uuid(), now(), 0 \
@@ -233,7 +240,7 @@ async fn an_older_function_must_be_upgraded_for_calls_but_not_for_status() {
 
 #[tokio::test]
 async fn each_failed_attempt_is_reported_and_the_others_are_resolved() {
-    for (verb, state) in [("done", "done"), ("not-done", "call")] {
+    for (verb, state) in [("done --result-json null", "done"), ("not-done", "call")] {
         let world = world().await;
         let line = format!("calls {verb} {RUNNING} {ENDED} {MISSING} {ENDED} --json");
         assert!(world.line(&line).failed(3).contains("--yes"));
@@ -316,6 +323,7 @@ async fn a_mistaken_result_is_refused() {
     for (arguments, reason) in [
         ("--result VALUE", "placeholder"),
         ("--replace --result VALUE", "placeholder"),
+        ("", "--result-json null for nothing"),
         ("--replace", "--result"),
         ("--replace --result=", "not empty"),
         (&format!("{RUNNING} --result ch_1"), "one call"),
@@ -333,14 +341,14 @@ async fn a_missing_result_is_supplied_and_only_replace_overwrites_one() {
     let url = world.operator().await;
     let long = "ch_".repeat(20_000);
     for (arguments, code, text, stored) in [
-        ("", 0, "was resolved", ""),
-        ("--result=", 0, "was replaced", ""),
+        ("--result=", 0, "was resolved", ""),
+        ("--result false", 3, "use --result-json", ""),
         (r#"--result {"id":"ch_1"}"#, 3, "use --result-json", ""),
         ("--result-json ch_1", 3, "not valid JSON", ""),
         ("--result ch_1 --dry-run", 0, "would be", ""),
         ("--result ch_1 --consumer billing", 3, "no selected", ""),
         ("--result ch_1", 0, "was replaced", "ch_1"),
-        ("", 3, "--replace", "ch_1"),
+        ("--result=", 3, "--replace", "ch_1"),
         ("--result ch_2", 3, "--replace", "ch_1"),
         ("--replace --result ch_2 --dry-run", 0, "OVERWRITES", "ch_1"),
         (&format!("--replace --result {long}"), 0, "order-7", &long),
@@ -403,7 +411,9 @@ async fn the_doctor_reports_unknown_calls_as_a_note() {
         finding.map(|finding| finding["severity"].clone())
     };
     assert_eq!(severity(), Some(json!("note")));
-    world.line(&format!("calls done {ENDED} --yes")).good();
+    world
+        .line(&format!("calls done {ENDED} --result= --yes"))
+        .good();
     assert_eq!(severity(), None);
 }
 

@@ -98,7 +98,7 @@ pub struct NewResult<'a> {
     pub attempt: &'a str,
     /// If set, only this consumer's call is changed.
     pub consumer: Option<&'a str>,
-    /// The result, which must not be missing.
+    /// The result. Only text can be empty.
     pub result: &'a CallResult,
     /// Whether to also replace a stored result that is not empty.
     pub may_overwrite: bool,

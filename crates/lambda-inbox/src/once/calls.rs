@@ -207,9 +207,9 @@ impl Calls {
                     );
                     return Err(self.postpone(&call, OnceError::new(reason)));
                 }
-                CallState::Done(result) => {
+                CallState::Done { result, attempt } => {
                     drop(running);
-                    return self.replay(&call, once, result).await;
+                    return self.replay(&call, once, result, &attempt).await;
                 }
                 CallState::OtherScope { reason } => {
                     return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
@@ -245,6 +245,7 @@ impl Calls {
         call: &CallAttempt,
         once: &mut Prepared<'_, T>,
         result: CallResult,
+        attempt: &str,
     ) -> Result<T, OnceError> {
         tracing::info!(
             name = call.name,
@@ -264,13 +265,11 @@ impl Calls {
                 Err(error) => return Err(error.into_check_error(&call.name, &call.id)),
             }
         }
-        let attempt = self.store.find_attempt(call, self.until).await;
         let error = OnceError::new(format!(
             "the result of {} is missing or cannot be decoded: let a check return it, or run \
-             `inboxctl calls done {} --replace --result VALUE` (--result-json if the result is not \
+             `inboxctl calls done {attempt} --replace --result VALUE` (--result-json if the result is not \
              a string) with under 128 KiB, and redrive the message",
-            label(&call.name, &call.id),
-            attempt.as_deref().unwrap_or("ATTEMPT")
+            label(&call.name, &call.id)
         ));
         // The check's search may not show the result yet, so such a message is retried.
         Err(match once.check {

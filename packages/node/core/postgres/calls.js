@@ -22,7 +22,7 @@ const { RESERVE_MS } = require('../record/messages');
  */
 
 /**
- * @typedef {{ state: 'call' } | ({ state: 'done' } & CallResult) | { state: 'retry' | 'other_scope', reason: string }
+ * @typedef {{ state: 'call' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry' | 'other_scope', reason: string }
  *   | { state: 'unknown', attempt: string, reason: string }} CallState
  */
 
@@ -103,15 +103,6 @@ class Calls {
   end(call, result) {
     this.#unrecorded.set(call, result);
     return this.#record(call, result).catch(() => result);
-  }
-
-  /**
-   * Returns the call's stored attempt, or null if the query fails.
-   * @type {(call: Call) => Promise<string | null>}
-   */
-  async findAttempt(call) {
-    const found = await this.#query('find_attempt', call, []).catch(() => null);
-    return found?.attempt ?? null;
   }
 
   /** @param {unknown} run */

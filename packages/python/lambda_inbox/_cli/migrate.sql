@@ -4510,8 +4510,8 @@ BEGIN
     -- IF NOT EXISTS would lock the table in each run.
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = '"lambda_inbox".inbox_call'::regclass AND attname = 'result_kind') THEN
         ALTER TABLE "lambda_inbox".inbox_call
-            -- A `missing` result is empty, because the service has acted, but its result could not be stored or is not known. If the
-            -- kind is null, an earlier release has stored the result, and only the handler knows whether it is text or JSON.
+            -- A `missing` result is empty, because the service has acted, but its result could not be stored. If the kind is null,
+            -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
             ADD result_kind text,
             -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
             ADD scope text COLLATE "C",
@@ -4528,7 +4528,7 @@ DROP FUNCTION IF EXISTS "lambda_inbox".begin_call(text, text, text, uuid, float8
 -- with other scopes passes a null `scope`. Returns JSON with a `state`:
 --
 --   call         The attempt is recorded. Make the call once this query has committed.
---   done         The call has a `result` of the given `kind`.
+--   done         The call has a `result` of the given `kind`. An operator needs its `attempt` to replace that result.
 --   retry        The call must not be made now, for the given `reason`.
 --   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`.
 --   other_scope  The record belongs to another scope. Fail permanently with the `reason`.
@@ -4554,7 +4554,7 @@ BEGIN
             'its option `shared`', label, to_json(stored.scope), to_json($7)));
     ELSIF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind);
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt);
     ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -4652,8 +4652,7 @@ BEGIN
         RAISE object_in_use USING MESSAGE = format(
             'the attempt %s may still be running: wait %s s, and then ask the service again', $1, ceil(seconds_left));
     ELSIF is_done THEN
-        UPDATE "lambda_inbox".inbox_call SET result = $3, used_at = clock_timestamp(),
-            result_kind = coalesce($4, CASE WHEN $3 = '' THEN 'missing' END)
+        UPDATE "lambda_inbox".inbox_call SET result = $3, result_kind = $4, used_at = clock_timestamp()
         WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
     ELSE
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
@@ -4693,12 +4692,11 @@ END $_______________________________________________________________$;
 -- Handles a message whose ID is already in the outbox, because its handler runs for a second time. Returns whether that row has the
 -- same content, and if so, queues it again if it was sent. The attribute `traceparent` is ignored, because it differs on each run.
 -- The function has the owner's privileges, so that a tenant's role can publish without being able to read other tenants' messages.
+-- It does not check its caller, who must know the message's ID and content, and can only cause a duplicate.
 CREATE OR REPLACE FUNCTION "lambda_inbox".publish_again(id uuid, group_id text, body text, attributes jsonb) RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
 BEGIN
-    IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user), '"lambda_inbox".outbox', 'INSERT') THEN
-        RAISE insufficient_privilege USING MESSAGE = 'publishing requires the INSERT privilege on the table outbox';
-    ELSIF NOT EXISTS (
+    IF NOT EXISTS (
         SELECT FROM "lambda_inbox".outbox AS o
         WHERE o.id = $1 AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM ($2, $3, $4 - 'traceparent')
     ) THEN
@@ -4786,7 +4784,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
--- Default privileges may have revoked this. Each function checks its caller.
+-- Default privileges may have revoked this.
 GRANT EXECUTE ON FUNCTION "lambda_inbox".begin_call(text, text, text, uuid, float8, uuid, text),
     "lambda_inbox".end_call(text, text, text, uuid, bytea, text, text), "lambda_inbox".resolve_call(uuid, boolean, text, text),
     "lambda_inbox".replace_result(uuid, text, boolean, text, text), "lambda_inbox".publish_again(uuid, text, text, jsonb) TO PUBLIC;

@@ -27,10 +27,10 @@ pub(super) enum Resolution {
         /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
         #[arg(required = true, value_name = "ATTEMPT")]
         attempts: Vec<String>,
-        /// The string that `once` returns to the handler, such as the charge's ID. Without a result, a handler that needs one fails
+        /// The string that `once` returns to the handler, such as the charge's ID.
         #[arg(long, value_name = "VALUE", group = "any_result")]
         result: Option<String>,
-        /// The result as JSON, if the call returns an object, an array, a number or a boolean
+        /// The result as JSON, if the call returns an object, an array, a number or a boolean. If it returns nothing, pass null
         #[arg(
             long,
             value_name = "JSON",
@@ -95,10 +95,14 @@ impl Resolution {
             Some("VALUE") => {
                 "VALUE is a placeholder: pass what the call returns, such as the charge's ID"
             }
+            None if matches!(self, Self::Done { .. }) => {
+                "say what the call returns: --result VALUE for a string, which may be '', \
+                 --result-json JSON for another value, or --result-json null for nothing"
+            }
             Some("") if matches!(self, Self::Done { replace: true, .. }) => {
                 "--replace requires a result that is not empty"
             }
-            Some(result) if !result.is_empty() && attempts.len() > 1 => {
+            Some(result) if !matches!(result, "" | "null") && attempts.len() > 1 => {
                 "a result belongs to one call: run the command once for each attempt"
             }
             _ => return None,
@@ -119,14 +123,16 @@ impl Resolution {
                 "done",
                 "The call is not repeated, and your result OVERWRITES any stored result.",
             ),
-            Self::Done { .. } if self.result().is_some() => (
+            Self::Done {
+                result_json: Some(_),
+                ..
+            } => (
                 "done",
-                "The call is not repeated, and the handler gets your result.",
+                "The call is not repeated, and the handler gets the value of your JSON.",
             ),
             Self::Done { .. } => (
                 "done",
-                "The call is not repeated. Without a result, a handler that needs one fails. So \
-                 does Rust's `once`, for which you can pass --result ''.",
+                "The call is not repeated, and the handler gets your result as a string.",
             ),
         }
     }
@@ -149,7 +155,7 @@ impl Resolution {
                     replace,
                     ..
                 } => {
-                    let result = self.result().map(str::to_owned);
+                    let result = self.result().unwrap_or_default().to_owned();
                     CallResolution::done(
                         attempt.to_owned(),
                         result,

@@ -184,12 +184,12 @@ async fn a_result_without_a_kind_is_read_as_the_handler_says() {
 }
 
 #[tokio::test]
-async fn an_operator_who_gives_no_result_only_satisfies_a_call_that_returns_nothing() {
+async fn a_missing_result_only_satisfies_a_call_that_returns_nothing() {
     let world = World::new().await;
     let lost = once("mail", 1, async { Err("reset".into()) }).check_after(Duration::ZERO);
     world.run(async { Ok(lost.await.map(drop)?) }).await;
     world
-        .sql("SELECT lambda_inbox.resolve_call(attempt, true) FROM lambda_inbox.inbox_call")
+        .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
         .await;
     let nothing = async { Ok(once_json("mail", 1, never::<()>()).await?) };
     assert_eq!(world.run(nothing).await.0, Processed);

@@ -155,14 +155,6 @@ class Calls:
             self._invocation.log("warn", UNFIT_RESULT if stored == MISSING else DIFFERENT_RESULT, fields)
         return stored
 
-    async def find_attempt(self, attempt: CallAttempt) -> str | None:
-        """Returns the call's stored attempt, or None if the query fails."""
-        try:
-            answer = await self._send_with_lock(self._new_query("find_attempt", attempt, []), self._invocation.ends - RESERVE)
-        except Exception:  # noqa: BLE001 - each driver has its own errors
-            return None
-        return answer["attempt"]
-
     async def finish(self) -> None:
         """Lets running calls use the rest of the handlers' time, and records the outcomes that their handlers could not record.
 
