@@ -78,7 +78,6 @@ CREATE TABLE lambda_inbox.inbox_call (
     used_at timestamp with time zone,
     result_kind text,
     scope text COLLATE "C",
-    CHECK ((result_kind = ANY (ARRAY['text'::text, 'json'::text, 'missing'::text]))) NOT VALID,
     PRIMARY KEY (id, name, consumer)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_analyze_scale_factor=0.02);
 CREATE INDEX inbox_call_attempt ON lambda_inbox.inbox_call (attempt) WHERE (result IS NULL);
@@ -579,7 +578,9 @@ DECLARE
     new_kind text := $6;
     stored record;
 BEGIN
-    IF $5 IS NULL THEN
+    IF $6 NOT IN ('text', 'json', 'missing') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text, json or missing';
+    ELSIF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
         RETURN json_build_object('result', NULL);
@@ -1967,6 +1968,8 @@ DECLARE
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'replacing a result requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF kind NOT IN ('text', 'json') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF (octet_length(convert_to(new_result, 'UTF8')) <= 256 * 1024 AND (new_result <> '' OR kind = 'text')) IS NOT TRUE THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the new result can have at most 256 KiB, and only text can be empty';
     END IF;
@@ -2002,6 +2005,8 @@ BEGIN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF $4 NOT IN ('text', 'json') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN
         RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 256 KiB';
     END IF;

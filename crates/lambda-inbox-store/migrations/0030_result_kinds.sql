@@ -12,13 +12,11 @@ BEGIN
     -- IF NOT EXISTS would lock the table in each run.
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'lambda_inbox.inbox_call'::regclass AND attname = 'result_kind') THEN
         ALTER TABLE lambda_inbox.inbox_call
-            -- A `missing` result is empty, because the service has acted, but its result could not be stored. If the kind is null,
+            -- `text`, `json`, or `missing` if the result is empty because it could not be stored. If the kind is null,
             -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
             ADD result_kind text,
             -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
-            ADD scope text COLLATE "C",
-            -- Validation would read the whole table while calls are blocked, and the existing rows have no kind.
-            ADD CONSTRAINT inbox_call_result_kind CHECK (result_kind IN ('text', 'json', 'missing')) NOT VALID;
+            ADD scope text COLLATE "C";
     END IF;
 END $$;
 
@@ -98,7 +96,9 @@ DECLARE
     new_kind text := $6;
     stored record;
 BEGIN
-    IF $5 IS NULL THEN
+    IF $6 NOT IN ('text', 'json', 'missing') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text, json or missing';
+    ELSIF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
         DELETE FROM lambda_inbox.inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
         RETURN json_build_object('result', NULL);
@@ -142,6 +142,8 @@ BEGIN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF $4 NOT IN ('text', 'json') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN
         RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 256 KiB';
     END IF;
@@ -173,6 +175,8 @@ DECLARE
 BEGIN
     IF NOT lambda_inbox.may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'replacing a result requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF kind NOT IN ('text', 'json') THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF (octet_length(convert_to(new_result, 'UTF8')) <= 256 * 1024 AND (new_result <> '' OR kind = 'text')) IS NOT TRUE THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the new result can have at most 256 KiB, and only text can be empty';
     END IF;

@@ -113,6 +113,7 @@ async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
         ("true, NULL", "22023"),
         ("false, 'ch_1'", "22023"),
         ("true, repeat('x', 256 * 1024 + 1)", "22023"),
+        ("true, '1', 'number'", "22023"),
         ("true, 'ch_1'", ""),
         ("false", "P0002"),
     ] {
