@@ -108,15 +108,23 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
                 .to_owned(),
         );
     }
+    let lacks_only_indexes =
+        unexpected.is_empty() && missing.iter().all(|part| part.starts_with("INDEX "));
+    let why = match lacks_only_indexes {
+        true => {
+            "Queries get slow without the index. A migration does not build one on a large table, because that would block consumers."
+        }
+        false => {
+            "The inbox relies on the tables as its migrations define them. If they differ, messages can fail or be processed twice."
+        }
+    };
     Finding {
         severity: Severity::Warning,
         code: "table-differs",
         subject: format!("{}.{table}", database.schema),
         location: Location::default(),
         seen: seen.join(" "),
-        why: "The inbox relies on the tables as its migrations define them. If they differ, messages can fail or be processed twice, and \
-              queries can get slow."
-            .to_owned(),
+        why: why.to_owned(),
         fix: fixes.join("\n"),
     }
 }
