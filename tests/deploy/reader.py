@@ -1,32 +1,13 @@
 """Does what the steps of a page say, in a project's folder."""
 
-import re
 import shlex
-from dataclasses import dataclass
+import sys
 
 from project import ROOT, Project
 
-# A block, the last sentence before it, and the output that the page promises after it.
-STEP = re.compile(
-    r"^(?:(?P<sentence>[^`\n].*)\n\n(?:<!--.*\n)?)?```(?P<language>\w+)\n(?P<text>(?:.*\n)*?)```\n"
-    r"(?:\nThe output contains:\n\n```text\n(?P<output>.*)\n```\n)?",
-    re.MULTILINE,
-)
-FILE_MODES = {"Save this as": "x", "Replace the whole of": "w", "Add this to the end of": "a"}
+sys.path.append(str(ROOT / "tests/manual"))
 
-
-@dataclass
-class Step:
-    sentence: str
-    language: str
-    text: str
-    output: str
-
-
-def steps_of(page: str, heading: str = r"\d") -> list[Step]:
-    """The steps of the sections whose heading starts with this pattern. By default, those are the numbered ones."""
-    sections = (ROOT / "docs/guide" / page).read_text().split("\n## ")
-    return [Step(**found.groupdict("")) for section in sections if re.match(heading, section) for found in STEP.finditer(section)]
+from tutorial import Commands, Edit
 
 
 class Reader:
@@ -38,24 +19,22 @@ class Reader:
         self._state = project.folder.with_suffix(".shell")
         self._state.touch()
 
-    def follow(self, step: Step):
+    def follow(self, step: Commands | Edit):
         text = step.text
         for said, typed in self.changes.items():
             text = text.replace(said, typed)
-        if step.language == "bash":
+        if isinstance(step, Commands):
             printed = self.type(text)
             assert step.output in printed, f"`{text}` has not printed `{step.output}`, but:\n{printed}"
         else:
-            self._write(step.sentence, text)
+            self._write(step, text)
 
     def type(self, commands: str) -> str:
         state = shlex.quote(str(self._state))
         return self.project.run(f". {state}; set -a\n{commands}\n{{ export -p; declare -f; }} >{state}")
 
-    def _write(self, sentence: str, text: str):
-        order = re.fullmatch(rf"({'|'.join(FILE_MODES)}) `(.*)`:", sentence)
-        assert order, f"the page does not say where this block goes:\n{text}"
-        file, mode = self.project.folder / order[2], FILE_MODES[order[1]]
-        assert mode == "x" or file.exists(), f"the project has no {order[2]}"
-        with file.open(mode) as opened:
+    def _write(self, edit: Edit, text: str):
+        file = self.project.folder / edit.file
+        assert edit.mode == "x" or file.exists(), f"the project has no {edit.file}"
+        with file.open(edit.mode) as opened:
             opened.write(text)

@@ -1,16 +1,21 @@
-"""Types the guide's first pages, from an empty folder to a deployed function. The repository is a clone of the last commit."""
+"""Types the tutorial in each language, from an empty folder to a deployed function. The repository is a clone of the last commit."""
 
 import json
 import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from certificates import CAN_MOUNT, assert_verifies_the_certificate
 from harness import ROOT, Case, aws, consumer_of, is_empty, outputs_of
 from project import IS_ARM, TARGET, Project, repository
-from reader import Reader, steps_of
+from reader import Reader
 
-PAGES = {"typescript": "first-function-typescript.md", "python": "first-function-python.md", "rust": "first-function-rust.md"}
+sys.path.append(str(ROOT / "tests/manual"))
+
+from tutorial import steps_of
+
+PAGE = "tutorial.md"
 # The first deployment in an account also creates SAM's bucket, and a second one would fail meanwhile.
 FIRST_DEPLOYMENT = threading.Lock()
 # What "Clean up" must delete.
@@ -43,13 +48,13 @@ class Roads(Case):
 
     def reaches_a_deployed_function(self, reader: Reader):
         project = reader.project
-        *write_and_test, build = steps_of(PAGES[project.language])
+        *write_and_test, build = steps_of(PAGE, project.language, "[1-5]")
         for step in write_and_test:
             reader.follow(step)
         project.fit_to_the_emulator()
         reader.follow(build)
 
-        create_the_database, *deploy_and_send, search_the_log = steps_of("first-deployment.md")
+        create_the_database, *deploy_and_send, search_the_log = steps_of(PAGE, project.language, "[6-8]")
         self.replace_rds(project)
         with FIRST_DEPLOYMENT:
             reader.follow(create_the_database)
@@ -73,7 +78,7 @@ class Roads(Case):
         def remaining() -> set[str]:
             return {service for service, *query in RESOURCES if any(reader.project.name in it for it in names_in(service, *query))}
 
-        delete_the_function, _needs_rds = steps_of("first-deployment.md", "Clean up")
+        delete_the_function, _needs_rds = steps_of(PAGE, reader.project.language, "Clean up")
         self.assertEqual(len(remaining()), len(RESOURCES))
         reader.follow(delete_the_function)
         self.assertEqual(remaining(), set())
@@ -105,7 +110,7 @@ def names_in(service: str, operation: str, query: str) -> list[str]:
 
 
 def reader_in(project: Project) -> Reader:
-    """A reader who has what the pages ask for: the repository's URL, and the command lines of AWS and SAM."""
+    """A reader who has what the tutorial asks for: the repository's URL, and the command lines of AWS and SAM."""
     for tool in "aws", "sam":
         program = TARGET / "tools" / tool / "bin" / tool
         if not program.exists():

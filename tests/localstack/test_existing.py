@@ -55,7 +55,7 @@ class QuickToolOnExistingProject(Case):
         self.write(
             {
                 "template.yml": (ROOT / "tests/localstack/templates/warehouse.yml").read_text(),
-                "before.yaml": marked("localstack-before"),
+                "before.yaml": (ROOT / "examples/localstack/before.yaml").read_text(),
                 "describe.py": "import boto3\nboto3.client('secretsmanager').describe_secret(SecretId="
                 "'arn:aws:secretsmanager:us-east-1:444455556666:secret:shop/database-Zx81Qp')",
                 "app.py": "import os, tax, units\ndef handler(*_): return {**os.environ, 'layers': [tax.RATE, units.NAME]}",
@@ -227,7 +227,7 @@ class ToolOnExistingProject(Case):
         project.use_installed_tool()
         # The recipe's readers start with an empty database.
         reset = "import os, psycopg\npsycopg.connect(os.environ['DATABASE_URL'], autocommit=True).execute('DROP TABLE payment')"
-        self.write({"shop/reset.py": reset, "shop/recipe.py": marked("localstack-docker-test")})
+        self.write({"shop/reset.py": reset, "shop/recipe.py": (ROOT / "examples/localstack/test_with_sdk.py").read_text()})
         command = f"sh localstack.sh sh -c '$0 reset.py && $0 recipe.py' {TARGET}/localstack/venv/bin/python"
         project.run(command)
         with project.edited("src/handler.py", 'key="/id", ', ""):

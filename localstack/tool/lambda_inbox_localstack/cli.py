@@ -21,7 +21,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import NoReturn
 
-from . import Failure, database, deployment, emulator, logs, processes, runtimes, say
+from . import Failure, database, deployment, emulator, logs, processes, runtimes, say, usage
 from .template import Packager
 
 # Variables that could direct a client to the user's real account or database.
@@ -129,7 +129,9 @@ def _parse_arguments() -> argparse.Namespace:
             raise argparse.ArgumentTypeError("expected two values joined by =")
         return name, value
 
-    parser = argparse.ArgumentParser("lambda-inbox-localstack", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        "lambda-inbox-localstack", description=__doc__, epilog=usage.TOOL, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--version", action="version", version=f"%(prog)s {version(parser.prog)}")
     found = next(filter(os.path.exists, ["template.yaml", "template.yml", "template.json"]), "template.yaml")
     parser.add_argument("--template", type=Path, default=found, metavar="FILE", help="the template (default: template.yaml, .yml or .json)")

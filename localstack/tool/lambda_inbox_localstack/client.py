@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from . import REDELIVER, Failure, say
+from . import REDELIVER, Failure, say, usage
 
 
 def send(queue_url: str, body: str, group: str, redeliver: bool, fail_commit: str | None, timeout: float) -> dict[str, Any]:
@@ -119,7 +119,9 @@ def _not_empty(text: str) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser("inbox-stack", description=__doc__)
+    parser = argparse.ArgumentParser(
+        "inbox-stack", description=__doc__, epilog=usage.CLIENT, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     commands = parser.add_subparsers(required=True)
     for action, subject in (send, "queue_url"), (wait, "message_id"), (receive, "queue_url"), (invoke, "function"):
         command = commands.add_parser(action.__name__, help=action.__doc__, description=action.__doc__)

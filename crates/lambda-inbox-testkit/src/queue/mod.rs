@@ -21,7 +21,9 @@
 //! ```
 //!
 //! The database's clock does not advance with the virtual one, so the `check` of a `once` call does
-//! not become due. See "Testing a call" in `docs/guide/testing.md`.
+//! not become due, and the message reaches the dead-letter queue instead. Make the first delivery
+//! with [`Simulator::poll_once`], move the call's start back as "Testing a call" in
+//! `docs/guide/testing.md` shows, and finish with [`Simulator::run_until_drained`].
 //!
 //! # Simulated behavior
 //!
