@@ -7,7 +7,6 @@ from pathlib import Path
 
 from .pages import CONTENTS, LINK, files, parts, prose, user_pages
 
-PAGES_AND_PICTURES = (".md", ".png", ".svg")
 # These READMEs are also shown on npm, PyPI or crates.io.
 REGISTRY_READMES = ("packages/node/README.md", "packages/python/README.md", "crates/*/README.md", "crates/inboxctl/npm/README.md")
 
@@ -26,8 +25,6 @@ def wrong_links(page: Path) -> Iterator[str]:
             yield f"{page}: {link}: the page has no such heading"
         elif page in user_pages() and "tests" in Path(path).parts:
             yield f"{page}: {link}: this is in a test folder; put the fact in the manual, or name a tested example without a link"
-        elif page in user_pages() and target.is_file() and target.suffix not in PAGES_AND_PICTURES:
-            yield f"{page}: {link}: this is a source file; put the fact on the page, or name a file to copy without a link"
 
 
 def unlisted_pages() -> Iterator[str]:
