@@ -132,16 +132,16 @@ table! {
         /// it is parked (set aside for an operator).
         PARK_AFTER_S = "LAMBDA_INBOX_PARK_AFTER_S", NUMBER, default: "300";
         /// Whether later records in a group may overtake a record that keeps failing. See
-        /// [Preserving order](../guide/parking.md#preserving-order).
+        /// [Preserving order](../guide/other-sources.md#ordering).
         OVERTAKE = "LAMBDA_INBOX_OVERTAKE", SWITCH, default: "off";
     }
     "DynamoDB and Redis" {
-        /// The [DynamoDB table](../guide/dynamodb.md#the-table) that stores the keys.
+        /// The [DynamoDB table](../guide/other-stores.md#the-table) that stores the keys.
         DYNAMODB_TABLE = "LAMBDA_INBOX_DYNAMODB_TABLE", Text("a table's name"), feature: "dynamodb";
         /// The URL of the Redis server or cluster.
         REDIS_URL = "LAMBDA_INBOX_REDIS_URL", Text("a URL"), feature: "redis";
-        /// Accepts a Redis server that [can evict keys](../guide/redis.md#server-settings). A
-        /// message whose key was evicted runs again if it is redelivered.
+        /// Accepts a Redis server that [can evict keys](../guide/other-stores.md#server-settings).
+        /// A message whose key was evicted runs again if it is redelivered.
         REDIS_ALLOW_EVICTION = "LAMBDA_INBOX_REDIS_ALLOW_EVICTION", SWITCH, default: "off", feature: "redis";
         /// How many messages run at once. On DynamoDB the default is 1.
         CONCURRENCY = "LAMBDA_INBOX_CONCURRENCY", NUMBER, default: "100", when: "on Redis";

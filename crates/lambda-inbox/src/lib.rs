@@ -86,15 +86,15 @@ pub use lambda_runtime;
 /// sqlx's macros or its optional features, such as `uuid`. Its version must match this one.
 pub use sqlx;
 
-/// Compiles the examples in the READMEs and `docs/guide/dynamodb.md`.
+/// Compiles the examples in the READMEs and `docs/guide/other-stores.md`.
 #[cfg(doctest)]
 mod documentation {
     #[doc = include_str!("../../../README.md")]
     struct Readme;
     #[doc = include_str!("../README.md")]
     struct CrateReadme;
-    #[cfg(feature = "dynamodb")]
-    // The page must have the block that is marked("dynamodb-rust").
-    #[doc = include_str!("../../../docs/guide/dynamodb.md")]
-    struct DynamoDb;
+    #[cfg(all(feature = "dynamodb", feature = "redis"))]
+    // The page must have the blocks that are marked("dynamodb-rust") and marked("redis-rust").
+    #[doc = include_str!("../../../docs/guide/other-stores.md")]
+    struct OtherStores;
 }

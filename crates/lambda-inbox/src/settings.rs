@@ -67,6 +67,9 @@ pub enum OutboxIds {
     ///   resent message therefore produces the same ids if it is resent in the same week, and runs
     ///   within ten days of that Monday.
     ///
+    /// If producers reuse keys for new events, keep keys for at least a week. Otherwise a new event
+    /// can publish with old ids, and the receiver skips it.
+    ///
     /// This is the default, so that upgrading does not change any ids.
     #[default]
     Dated,
@@ -76,6 +79,27 @@ pub enum OutboxIds {
     ///
     /// A receiver with the time-ordered layout rejects these ids, so publish messages for such a
     /// receiver with a [`fresh_id`](crate::outbox::Outgoing::fresh_id).
+    ///
+    /// The id begins with `ffff`, and ignores the fields that may differ. It also ignores the
+    /// published body, so if a second run publishes a different one, the receiver reports a
+    /// mismatch. If an input changes, the receiver processes the message twice. That happens if you
+    /// forget a key and the producer sends a corrected message, so undo the first at the receiver.
+    /// It also happens if your handler rolls a publication back to a savepoint and you switch to or
+    /// from Rust or a bulk handler, which skip that publication's number whereas other handlers
+    /// reuse it.
+    ///
+    /// To switch a consumer that has already published messages, you do not need to drain its
+    /// queue, but do this first:
+    ///
+    /// 1. Publish with fresh ids to any time-ordered receiver. Also check further downstream,
+    ///    because a Rust consumer with dated ids takes their timestamps from yours.
+    /// 2. In bulk handlers, give every publication a
+    ///    [`caused_by`](crate::outbox::Outgoing::caused_by).
+    ///
+    /// If a message committed before the switch and runs again after it, **the receiver processes
+    /// its publications twice**. This only happens after a restore or `inboxctl forget`. If you
+    /// restore a backup from before the switch, process the older messages with `Dated` first, and
+    /// then the newer ones with `Lasting`.
     Lasting,
 }
 

@@ -33,6 +33,9 @@ export interface DynamoDBInbox<Write, Body = unknown> {
    * more than once, so any write that it sends itself can happen twice. If a write depends on a read, give it a condition: when that fails,
    * the handler runs again, up to three times in total. Build new objects in each run, because concurrent messages would overwrite shared
    * ones.
+   *
+   * The log identifies a failed write by its position, starting at 1. "Is not defined" means that a `:value` or `#name` is missing or
+   * `undefined`. If messages are `busy`, lower the concurrency, and if they stay `unknown`, check the tables' capacity.
    */
   handler(
     handle: (message: InboxMessage<Body>) => readonly Write[] | PromiseLike<readonly Write[]>,

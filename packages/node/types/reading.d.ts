@@ -69,6 +69,9 @@ export interface ReadingOptions {
    *
    * `scope` is the namespace in which ids are unique, such as `orders`, and `scopeAt` reads it from a body field. The scope defaults to the
    * pointer or attribute name, and is part of the key. Ids and scopes must be 1 to 512 bytes, not blank, and without NUL.
+   *
+   * Send numeric ids in Amazon MQ headers as strings. Lambda's runtime rounds integers from 2^53, which makes the message poison, and
+   * decimals beyond 15 digits, which can merge two keys.
    */
   key?: KeyOption;
   /** Shorthand for `key: { attribute }`. The producer must set the same value in that message attribute whenever it resends. */
@@ -78,6 +81,10 @@ export interface ReadingOptions {
   /**
    * JSON pointers to fields that may change when the producer resends a message, such as `/sentAt`. Any other difference is a mismatch. A
    * pointer applies to every element of an array, as in `/items/checkedAt`. Defaults to none.
+   *
+   * To save memory, `exactlyOnce` and `onceOnRedis` do not compare bodies of more than 65,536 characters with the default key on SQS or
+   * DynamoDB Streams, and compare those of more than 1,048,576 byte for byte on Kinesis and Kafka. If you switch to or from `createInbox`,
+   * such a stream record can become a mismatch, and the messages that such a record publishes get new ids.
    */
   mayDiffer?: readonly string[];
   /**

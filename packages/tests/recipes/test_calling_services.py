@@ -1,4 +1,4 @@
-"""The samples of docs/guide/calling-services.md, in all three languages and with their real clients."""
+"""The samples in examples/recipes/calls, in all three languages and with their real clients."""
 
 import json
 import os
@@ -9,10 +9,11 @@ import uuid
 from pathlib import Path
 from urllib.request import urlopen
 
-from recipes.case import RECIPES, Case
+from recipes.case import Case
 from recipes.services import Provider, SesProxy, TlsProvider
 from support import MODULES, ROOT, emulator, record
 
+SAMPLES = ROOT / "examples/recipes/calls"
 SKIP_DELAY = """
 UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'
 """
@@ -33,10 +34,11 @@ def user(id):
 
 
 class Calls:
-    def prepare(self, sample, **variables):
+    def prepare(self, sample, folders=(), **variables):
         for folder in "recipes/calls", "welcome-email":
             self.sql((ROOT / "examples" / folder / "schema.sql").read_text())
-        self.sample, self.function = sample, self.start(**variables)
+        samples = SAMPLES / ("typescript" if self.language == "node" else "python")
+        self.sample, self.function = sample, self.start({"folders": [*folders, str(samples)]}, **variables)
 
     def provider_for(self, sample):
         provider = Provider(self)
@@ -207,11 +209,11 @@ class Python(Calls, Tls, Case):
     def test_a_charge_with_a_timestamp_is_stored_by_the_call_and_by_the_check(self):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
-        source = (RECIPES / "python/charge_card.py").read_text()
+        source = (SAMPLES / "python/charge_card.py").read_text()
         source = source.replace("    status: str\n", "    status: str\n    created: datetime = datetime(2026, 1, 1)\n")
         Path(folder.name, "dated_charge.py").write_text(f"from datetime import datetime\n{source}")
         cards = Provider(self)
-        self.prepare("dated_charge", options={"folders": [folder.name]}, PROVIDER_URL=cards.url)
+        self.prepare("dated_charge", [folder.name], PROVIDER_URL=cards.url)
         cards.faults = [None, "lose"]
         cards.start()
         self.assertEqual([self.commits(payment(id)) for id in ("a-1", "a-2")], [True, False])
@@ -230,13 +232,13 @@ class Python(Calls, Tls, Case):
         for request, error in ("post('/charges', '{}')", "NotDone"), ("search('/charges', 'a-1')", "ValueError"):
             program = f"import provider, sys; provider.client.headers['Authorization'] = sys.argv[1]; provider.{request}"
             command = [sys.executable, "-B", "-c", program, "Bearer k-4711\n"]
-            ended = subprocess.run(command, cwd=RECIPES / "python", env=variables, capture_output=True, text=True, check=False)
+            ended = subprocess.run(command, cwd=SAMPLES / "python", env=variables, capture_output=True, text=True, check=False)
             self.assertIn(f"{error}: a header is invalid", ended.stderr)
             self.assertNotIn("k-4711", ended.stderr)
 
 
 class Rust(Calls, Case):
-    def start(self, **variables):
+    def start(self, _options, **variables):
         # With one database connection, a batch's calls follow each other, and could reuse an HTTP connection.
         settings = {"DATABASE_URL": self.database.url, "LAMBDA_INBOX_EVENT_FILE": "/dev/stdin", "LAMBDA_INBOX_CONNECTIONS": "1"}
         self.variables = os.environ | settings | variables

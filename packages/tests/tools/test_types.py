@@ -36,7 +36,7 @@ class Types(unittest.TestCase):
     def test_the_strictest_typescript_knows_each_clients_transaction_and_refuses_wrong_uses(self):
         programs = [*(TESTS / "types").glob("*.ts"), *(ROOT / "examples/orders-typescript" / name for name in ("orders.ts", "schema.ts"))]
         programs += (ROOT / "examples/several-databases").glob("*.ts")
-        programs += [TESTS / f"recipes/node/{name}.ts" for name in ("charge-card", "credit-report", "payments", "provider", "send-notices", "welcome")]
+        programs += [TESTS / "recipes/node/payments.ts", *(ROOT / "examples/recipes/calls/typescript").glob("*.ts")]
         programs += [*(TESTS / "guide").glob("*.ts"), ROOT / "examples/orders-typescript/orders.test.ts"]
         self.compiles(f"{STRICTEST} --skipLibCheck --module preserve --moduleResolution bundler", programs, "module")
 
@@ -51,7 +51,7 @@ class Types(unittest.TestCase):
 
     def test_mypy_accepts_handlers_and_refuses_wrong_calls(self):
         programs = [*(TESTS / "types").glob("*.py"), ROOT / "examples/orders-python/orders.py", *(ROOT / "examples/several-databases").glob("*.py")]
-        programs += [TESTS / f"recipes/python/{name}.py" for name in ("charge_card", "credit_report", "provider", "send_notices", "welcome")]
+        programs += (ROOT / "examples/recipes/calls/python").glob("*.py")
         # boto3 has no types.
         options = ["--strict", "--disable-error-code=import-untyped", "--follow-imports=silent", f"--cache-dir={MODULES}/../../mypy"]
         result = subprocess.run(

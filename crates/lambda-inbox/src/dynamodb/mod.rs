@@ -33,7 +33,19 @@
 //! }
 //! ```
 //!
-//! `docs/guide/dynamodb.md` describes the table, the IAM permissions and the limits.
+//! `docs/guide/other-stores.md` describes the table, the IAM permissions and the limits.
+//!
+//! # Outcomes
+//! - `failed`: one of your conditions failed three times, a write is invalid, or a table is
+//!   missing. The log identifies the write by its position, starting at 1.
+//! - `busy`: an item was throttled or in another transaction on all eight attempts. Lower the
+//!   concurrency.
+//! - `unknown`: DynamoDB did not respond, returned a server error, or throttled the whole request.
+//!   If this continues, check the tables' capacity.
+//! - `not_started`: the key table cannot be read, or a permission is missing.
+//!
+//! DynamoDB's error messages can quote message data, so the inbox logs only the error code and a
+//! fixed phrase. "Is not defined" means that a `:value` or `#name` in an expression is missing.
 
 mod attempt;
 mod builder;

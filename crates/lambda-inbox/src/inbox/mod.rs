@@ -39,6 +39,10 @@ impl Inbox {
     /// `consumer` must be unique to this function. It is part of every key, so if you change it,
     /// every message counts as new.
     ///
+    /// This builder ignores the `LAMBDA_INBOX_` variables, and reads its options once. It treats
+    /// sqlx's default `sslmode` of `prefer` as `verify-full` for a remote server, so on RDS, add
+    /// the CA bundle with `PgConnectOptions::ssl_root_cert`.
+    ///
     /// ```
     /// use lambda_inbox::{Inbox, key::JsonPointer, sqlx::postgres::PgConnectOptions};
     ///
@@ -160,6 +164,10 @@ impl Inbox {
     /// If no message is new, the statement rolls itself back, and Postgres logs the harmless error
     /// `2201G`. Many such errors mean that whole batches are being redelivered, so check whether
     /// the function is timing out.
+    ///
+    /// On Citus, a statement that refers to a Citus table is rejected, even through a view. Run
+    /// that SQL in a [`bulk_handler`](Self::bulk_handler) instead. This check does not look inside
+    /// functions or triggers.
     ///
     /// # Errors
     /// Returns a [`StatementError`] if `sql` is not a single INSERT, UPDATE or DELETE.

@@ -27,8 +27,15 @@ const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 /// Uses the SQS MessageId as the key, with the source `sqs`.
 ///
 /// If the message comes from an [outbox](crate::outbox), which may send it twice, the key is the id
-/// in its `inbox-id` attribute, with source `outbox`. Streams and brokers have their own ids, which
-/// are described in `docs/guide/other-sources.md`.
+/// in its `inbox-id` attribute, with source `outbox`. Streams and brokers have their own ids:
+///
+/// | service | source | id |
+/// |---|---|---|
+/// | Kinesis | `kinesis:STREAM` | the `eventID`, plus `/1`, `/2` and so on for later aggregated parts |
+/// | DynamoDB | `dynamodb:TABLE` | the `eventID` |
+/// | Kafka | `kafka:TOPIC` | `PARTITION:OFFSET:TIMESTAMP` |
+/// | RabbitMQ | `rabbitmq` | the `messageId` |
+/// | ActiveMQ | `activemq` | the `messageID` |
 ///
 /// This strategy detects every redelivery by SQS, even if the message is read from its dead-letter
 /// queue. It does not detect a producer that sends twice. AWS's own redrive (StartMessageMoveTask)
@@ -39,6 +46,9 @@ const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 /// with a malformed stamp fails permanently. Anyone with permission to send to the queue can forge
 /// `inbox-id` and `inbox-redrive`, and so suppress a message whose id they know. Use
 /// [`MessageId::ignoring_attributes`] if untrusted parties can send to the queue.
+///
+/// A Kafka tombstone that does not contain your own key falls back to this one, so it runs twice if
+/// it is sent twice. If you unwrap envelopes, tombstones are poison.
 #[derive(Clone, Debug, Default)]
 pub struct MessageId {
     ignores_attributes: bool,
@@ -63,6 +73,12 @@ impl MessageId {
     /// Two different records with the same id are then both processed, and a RabbitMQ message needs
     /// no id. Two identical messages without an id count as one. The keys of other sources do not
     /// change. See `docs/guide/other-sources.md#a-key-from-the-content`.
+    ///
+    /// The SHA-256 covers the record's id, its body and the name of its stream, topic or queue, so
+    /// move a dead-lettered RabbitMQ message back to its original queue. It also covers a Kafka
+    /// record's key, and a Kinesis record's partition key but not its part number. For a RabbitMQ
+    /// message without an id, it covers the headers except the broker's own, but not `timestamp` or
+    /// `appId`.
     #[must_use]
     pub fn with_content(mut self) -> Self {
         self.hashes_content = true;

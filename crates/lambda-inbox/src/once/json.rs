@@ -32,7 +32,8 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 /// ```
 ///
 /// Every run gets a copy that is decoded from the stored JSON, which can have 256 KiB. If the value
-/// cannot be stored or decoded, the run that made the call gets the original, with a warning.
+/// cannot be stored or decoded, the run that made the call gets the original, with a warning. The
+/// last digit of a float in the copy can differ from the original.
 ///
 /// # Errors
 /// As for `once`. If a later run cannot decode the stored result, it gets the result from the
@@ -54,6 +55,7 @@ pub struct OnceJson<'a, T>(Prepared<'a, T>);
 impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
     /// Like [`Once::check`](super::Once::check). The check fails if it returns an empty list or map,
     /// `None` or `false`, because a search that found nothing must return [`CallError::not_done`].
+    /// A wrapper such as `{"data": []}` counts as a result.
     pub fn check(mut self, check: impl Future<Output = Result<T, CallError>> + Send + 'a) -> Self {
         self.0.check = Some(Box::pin(async move {
             let found = check.await?;

@@ -86,6 +86,25 @@ use std::time::Duration;
 /// **Do not use `try_join!`, `try_join_all`, `try_collect`, or `?` in a loop over a buffered
 /// stream.** At the first error they drop the other calls, whose outcomes are then unknown.
 ///
+/// Give concurrent calls different IDs, because the first one's attempt postpones the second. Put a
+/// fallback to another provider inside the same call, or a retry can reach the first provider after
+/// the second has acted.
+///
+/// # Postponed calls
+/// A call is postponed if too little time is left, if its attempt cannot be recorded, or if an
+/// earlier attempt may still be running. Later calls are then postponed too, and the message is
+/// retried, even after a permanent error. After its first call, a handler starts another only if
+/// twice the time of its longest call remains. So make the function's timeout at least four times
+/// the client's, or one slow failure could postpone the other calls on every delivery.
+///
+/// To delay the retry after status 429, enable backoff and pass a
+/// [`RetryAfter`](crate::RetryAfter) to [`CallError::not_done`]. Returning it or a permanent error
+/// directly leaves the outcome unknown.
+///
+/// # Logs
+/// Log lines about calls have the fields `name` and `id`. A stored result is logged as "a call was
+/// skipped, and its stored result was used".
+///
 /// # Errors
 /// [`OnceError`], which the handler should return with `?`. `once` fails without calling if it is
 /// not awaited in the task of a handler for single messages on Postgres.

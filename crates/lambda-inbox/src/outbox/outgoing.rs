@@ -31,6 +31,9 @@ pub struct Outgoing {
 impl Outgoing {
     /// Creates a message whose body is this value, serialized as JSON. `to` is the URL or ARN of a
     /// queue, or the ARN of an SNS topic.
+    ///
+    /// In the European Sovereign Cloud (`aws-eusc`), use a queue's ARN, because the relay does not
+    /// match a URL there to its list of destinations.
     pub fn json(to: impl Into<String>, body: &(impl Serialize + ?Sized)) -> Self {
         let body = serde_json::to_string(body).map_err(|error| error.to_string());
         Self::new(to.into(), body)
@@ -62,6 +65,10 @@ impl Outgoing {
     /// Publishers to the same group block each other only during the COMMIT. However, your own
     /// `SERIALIZABLE` transaction locks the group from [`publish`](super::publish()) until it ends, so publish as
     /// late as possible in such a transaction.
+    ///
+    /// A COMMIT takes one lock for each FIFO group that it publishes to. With Postgres's default
+    /// `max_locks_per_transaction`, a transaction with 10,000 groups commits, and one with 15,000
+    /// fails.
     pub fn group(mut self, group: impl ToString) -> Self {
         self.group = Some(group.to_string());
         self

@@ -20,8 +20,27 @@
 //! }
 //! ```
 //!
-//! `docs/guide/redis.md` explains when to use Postgres instead, and the consequences of
-//! each kind of server failure.
+//! `docs/guide/other-stores.md` has the server's settings.
+//!
+//! # Failures
+//! Stopping a handler does not undo its calls, so the inbox starts only messages that are likely to
+//! finish in time. One that takes more than twice as long as the others can still start too late,
+//! and run twice. If a handler fails, its claim is deleted. These cases also apply to Node and
+//! Python:
+//!
+//! - If the function crashes, other deliveries are `busy` until its deadline. Unmarked messages
+//!   then run again.
+//! - A handler that hangs is stopped, and its message runs again. Any thread or task that it
+//!   started can keep running alongside the retry. If most messages hang, a healthy one can reach
+//!   the dead-letter queue without running.
+//! - If a handler blocks the thread or crashes the process, the messages that run concurrently
+//!   repeat their effects, until at least their sixth receive.
+//! - If a cluster node is unresponsive, the messages whose keys are on it are retried, along with
+//!   later messages in their FIFO groups.
+//! - If the server is down or full, nothing starts. A message that cannot be marked for 30 seconds
+//!   is `unknown`, and runs again.
+//! - If a failover, restart or eviction loses keys, or the server's clock jumps forward, the
+//!   affected messages run again if they are redelivered.
 
 mod builder;
 mod connection;

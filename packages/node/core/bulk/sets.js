@@ -1,6 +1,6 @@
 'use strict';
 
-// Runs the messages of a batch in sets, and halves a set that fails. docs/guide/batches.md has the rules.
+// Runs the messages of a batch in sets, and halves a set that fails. docs/guide/scaling.md has the rules.
 //
 // A set goes through the usual transaction as one message, its stand-in. A message that ends up alone is left to the lanes, with all that
 // must wait for it. So only the lanes decide about a single message's time, and about parking.

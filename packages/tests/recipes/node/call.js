@@ -11,9 +11,12 @@ require.extensions['.ts'] = (module, file) => module._compile(transformSync(read
 const answer = process.stdout.write.bind(process.stdout);
 process.stdout.write = process.stderr.write.bind(process.stderr);
 
+const settings = JSON.parse(process.argv[3]);
+const folder = settings.folders?.[0] ?? '.';
+
 function find(path) {
   const [file, name] = path.split('.');
-  return require(`./${file.replaceAll('_', '-')}`)[name];
+  return require(`${folder}/${file.replaceAll('_', '-')}`)[name];
 }
 
 async function call({ path, fails, ...event }) {
@@ -29,4 +32,4 @@ async function main({ path, queue, seconds }) {
   }
 }
 
-main(JSON.parse(process.argv[3])).then(() => process.exit());
+main(settings).then(() => process.exit());

@@ -25,7 +25,7 @@ const SHORT_RECORD_AGE: Duration = Duration::from_secs(3_600);
 const RETRIES_ADVISED: u64 = 1_000;
 
 // Once a record has failed three times, the inbox stores it at the latest when it reaches one of
-// the following limits. See "The exact rule" in docs/reference/parking.md.
+// the following limits. The rule is in lambda-inbox/src/streams/parking/mod.rs.
 const STORE_AFTER_FAILURES: u64 = 500;
 /// The record age limit, which applies only to Kinesis and DynamoDB.
 const STORE_AT_RECORD_AGE: Duration = Duration::from_secs(20 * 3_600);

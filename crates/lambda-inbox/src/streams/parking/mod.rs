@@ -4,11 +4,55 @@
 //! whether the source must redeliver the batch, or whether the record waits in the table instead. A
 //! record with the status `stored` is retried automatically. A record with the status `parked`
 //! waits until an operator queues it for a retry, which changes its status to `due`.
-//! `docs/guide/parking.md` describes how the decision is made.
 //!
 //! The records of a *group*, such as those with the same partition key, run in order. Later ones
 //! may overtake a parked record, but only after its row is on disk. So a record with a group is
 //! parked only if `overtake` is enabled, or if an operator skips it.
+//!
+//! # The rule
+//! It is the same in all three languages, and `tests/conformance/parking` tests it.
+//!
+//! 1. A record is parked after three failures and `LAMBDA_INBOX_PARK_AFTER_S`. It is parked
+//!    immediately if it can never succeed: its body cannot be decoded, it has no key, it is a
+//!    mismatch, or the handler's error is permanent. A record whose group must wait is stored
+//!    instead, which fires `WaitingRecordsAlarm` rather than `ParkedAlarm`.
+//! 2. At most five records are parked between two successes. No record is parked for a missing
+//!    table, column or privilege, a full disk or a lock timeout, unless other records are still
+//!    committing.
+//! 3. After an hour or 500 failures, a record is stored, and rules 1 and 2 may park it later. A
+//!    longer `LAMBDA_INBOX_PARK_AFTER_S` replaces that hour.
+//!
+//! A record is stored sooner if other records are committing, so that the stream does not wait for
+//! each bad one. It is stored after three failures if its source would soon discard it, which
+//! applies on ActiveMQ, on RabbitMQ quorum queues, and to Kinesis or DynamoDB records that are 20
+//! hours old.
+//!
+//! A record that crashes the process or blocks the thread also counts as failing (see [`crashes`]).
+//! In a bulk handler, a record is only parked for its own failure, never for that of its set, and
+//! parked and stored records are rerun one at a time. Streams with the same name count as one
+//! source, even in different accounts.
+//!
+//! Retried records run in order within their group, although retrying one by its id overtakes the
+//! parked records before it. If one fails again, the retried records behind it are parked again
+//! too. The prune keeps the key of a parked record, so that a retry cannot process it twice.
+//!
+//! # Limitations
+//! - A stored record waits 30 seconds if it fails while others commit or if it needs more time, and
+//!   a few minutes if it crashes the process. `inboxctl parked retry` ends the wait. After such a
+//!   crash, Lambda redelivers that invocation's batch.
+//! - A slow or hanging record stays stored if no batch leaves it four fifths of the function's
+//!   time. It then slows down its stream until an operator invokes the function.
+//! - While a group is waiting in the table, each of its new records is stored there immediately,
+//!   which takes up space in the database.
+//! - If a batch cannot finish within ActiveMQ's six redeliveries, its last records are stored.
+//!   After two function timeouts, ActiveMQ may move a batch to its DLQ before that happens.
+//! - Amazon MQ has no groups, so new messages do not wait for stored ones. While nothing commits,
+//!   only the first 100 stored messages are tried.
+//! - The inbox does not know a Kafka topic's retention, or any lower limits on the event source
+//!   mapping. `inboxctl doctor` checks the mapping.
+//! - If Lambda bisects a batch in the middle of an aggregated Kinesis record, a part is redelivered
+//!   with a different number. With the default key, its `failing` row then remains until an
+//!   operator drops it.
 
 mod close;
 pub(super) mod crashes;
