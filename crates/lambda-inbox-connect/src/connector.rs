@@ -50,6 +50,11 @@ pub const DIRECT_MARK: &str = "lambda_inbox.direct";
 /// on a handler's `tx`, even if your options enable them. The inbox's own statements contain
 /// message keys, which must not be logged. To find slow queries, set `log_min_duration_statement`
 /// on the server.
+///
+/// The inbox leaves rustls's process-wide provider to you, except that it installs `ring` if there
+/// is none when it connects with `verify-ca` or to a `rediss://` URL. If another crate enables
+/// sqlx's `tls-native-tls` (see `cargo tree -e features -i sqlx`) and you cannot remove it, set
+/// `LAMBDA_INBOX_DB_CA` to a file with only your server's CA certificate.
 pub struct Connector {
     login: Login,
     tls: Tls,
@@ -90,6 +95,13 @@ impl Connector {
     /// Serverless from pausing. If its `DatabaseConnectionsCurrentlySessionPinned` metric stays
     /// high, size the database as if there were no proxy. Behind any pooler, a handler that is a
     /// single SQL statement takes four round trips per batch instead of one.
+    ///
+    /// Queries on `tx` do not need `.persistent(false)`. A query can fail once with SQLSTATE 26000
+    /// if it returns a type that is new to the connection, and the handler is then rerun if it
+    /// returns that error or the query is inside `nested`. With your own error type there, the
+    /// inbox relies on the server's statistics, so leave `track_counts` on. The first use of a
+    /// range type can then rerun the handler too, and binding a type that does not exist fails the
+    /// message.
     #[must_use]
     pub fn pooled(mut self) -> Self {
         self.pooler = Pooler::Plain;
@@ -101,6 +113,10 @@ impl Connector {
     ///
     /// The inbox checks each new connection. If the pooler does not track statements, it logs a
     /// warning and behaves as with `pooled`.
+    ///
+    /// It checks direct connections in the same way, and Postgres may log the harmless error "count
+    /// must be greater than zero". The check misses a pooler that forwards all startup options, and
+    /// an open connection does not notice if you disable tracking. If in doubt, use `pooled`.
     #[must_use]
     pub fn pooled_with_tracking(mut self) -> Self {
         self.pooler = Pooler::Tracking;

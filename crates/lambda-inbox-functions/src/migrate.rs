@@ -117,7 +117,7 @@ pub async fn migrate(event: LambdaEvent<Value>) -> Result<Value, FunctionError> 
 /// for each other. Other code must take its own lock, or tolerate concurrent runs.
 ///
 /// To use sqlx's `Migrator`, call `sqlx::migrate!().run_direct(None, owner, false)`, because `run`
-/// doesn't compile in a `Send` future that borrows the connection. `docs/guide/rust-projects.md`
+/// doesn't compile in a `Send` future that borrows the connection. `examples/generated-project.md`
 /// has a complete example, and the build script that it needs.
 ///
 /// # Errors

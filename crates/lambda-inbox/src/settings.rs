@@ -86,7 +86,8 @@ pub enum OutboxIds {
     /// forget a key and the producer sends a corrected message, so undo the first at the receiver.
     /// It also happens if your handler rolls a publication back to a savepoint and you switch to or
     /// from Rust or a bulk handler, which skip that publication's number whereas other handlers
-    /// reuse it.
+    /// reuse it. Outside of a handler, a message gets a random id, as it does from the SQL function
+    /// `publish` anywhere but in a Node or Python handler for a single message.
     ///
     /// To switch a consumer that has already published messages, you do not need to drain its
     /// queue, but do this first:

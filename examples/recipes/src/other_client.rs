@@ -3,6 +3,33 @@
 //!
 //! Copy this module, replace [`CONSUMER`], [`sell`] and [`tls`] with your own, and call [`run`]
 //! from `main`.
+//!
+//! **[`tls`] disables TLS.** Install a `tracing` subscriber, and create the tables and schedule the
+//! prune as usual. The module needs `aws_lambda_events` (feature `sqs`), `lambda_runtime`, `tokio`
+//! (`macros`, `rt-multi-thread`, `sync` and `time`), `tokio-postgres`, `tracing` and `uuid`.
+//!
+//! It stores the crate's default keys, so you can later switch to the crate under the same consumer
+//! name, with the default key and layout and no `unwrap`. Outbox IDs that pass through SNS need raw
+//! message delivery.
+//!
+//! # Porting it
+//! Keep the loop and its three statements. Bind four text values and one double to `CLAIM`, run
+//! `PROVE` before every commit, and run `HAS_COMMITTED` after a duplicate's rollback. **Do not
+//! reuse a connection after an error.** These ports are not tested:
+//!
+//! - With sqlx 0.8, call `begin()` on a `PgConnection`, and use `query_scalar`.
+//! - With Diesel, use `sql_query` inside `build_transaction().run(..)`, and return
+//!   `Error::RollbackTransaction` for a duplicate. Without diesel-async you need `spawn_blocking`,
+//!   which a timeout cannot stop, so a reported message may still commit.
+//!
+//! # Limits
+//! - Messages share one time limit, so a handler that hangs or panics makes the rest of the batch
+//!   retry too. If `SqsEvent` cannot deserialize one record, the whole batch fails.
+//! - Bodies are not compared, so a different message with the same key counts as a duplicate.
+//! - The session is not reset between messages, so use `SET LOCAL`. A write after the handler's own
+//!   COMMIT or ROLLBACK is repeated on every retry.
+//! - It has no immediate retry after a deadlock, and no backoff, envelopes, metrics, failure log or
+//!   warning about a second pool. `inboxctl verify` cannot send it a probe.
 
 use aws_lambda_events::sqs::{SqsBatchResponse, SqsEvent, SqsMessage};
 use lambda_runtime::{Context, Error, LambdaEvent, service_fn};

@@ -14,7 +14,31 @@ export interface Adapter<Tx> {
   discard?(tx: Tx): unknown;
 }
 
-/** The clients that `createInbox` accepts. They are matched by their methods, so you only need your own client's types installed. */
+/**
+ * The clients that `createInbox` accepts. They are matched by their methods, so you only need your own client's types installed.
+ *
+ * Notes on individual clients:
+ * - postgres.js 3 can reconnect in the middle of a transaction and commit the rest without the key, even behind an adapter.
+ * - If a node-postgres pool has an `acquire` or `release` listener, as with OpenTelemetry, each message takes one more round trip.
+ * - In pg-promise 10, two concurrent nested transactions fail the message. Kysely 0.24 ignores the `pool` option. `join` rejects Sequelize
+ *   7, and 6.17 or earlier. Sequelize sends `SET` when it connects, which makes RDS Proxy pin the session.
+ * - If a logged stack lacks your handler's line, set `Error.stackTraceLimit = 20`. Knex needs `asyncStackTraces`, and pg-promise never has
+ *   that line. An ORM's wrapper error is not logged, because it can contain query parameters.
+ * - After a migration changes a type, one delivery can fail on each connection, which the inbox then replaces. With an adapter or
+ *   `exactlyOnce`, your code must close that connection.
+ * - With any client, a write in the same SQL string or pipeline as the handler's own ROLLBACK commits, and is repeated on each delivery.
+ *
+ * The inbox usually sends BEGIN and COMMIT itself. These setups run their own transaction, which is slower: adapters, Kysely without
+ * `pool`, Prisma without `PrismaPg` or with a replaced `$transaction`, Sequelize 7 and early releases of 6, other drivers than
+ * node-postgres and postgres.js, and a `transaction` method that you have wrapped. Above READ COMMITTED, they may send an outbox message
+ * again. With adapters and those setups of Kysely and Prisma, the process exits if its connections stay unusable, and a message can be
+ * acknowledged too early if someone cancels a wait for a standby (as with any client if `client_min_messages` is `error`). With adapters,
+ * other drivers, and a wrapped `transaction` of Drizzle on postgres.js, the inbox cannot see writes outside `tx`.
+ *
+ * An after-commit hook on `tx` runs before the next message is claimed, even if a nested transaction registered it. With Knex, wait for the
+ * `executionPromise` of the handler's own `tx`. A hook's error is only logged, and a hook is not stopped at the deadline. Its writes commit
+ * separately, possibly on a connection with another message's settings, so set the tenant again in the same transaction.
+ */
 export type Client =
   | { totalCount: number; connect: Function }
   | { reserve: Function }

@@ -1,8 +1,17 @@
 //! The scheduling rules: which message runs next, whether it may start, and for how long.
 //!
 //! A handler's **turn** is how long it may run before it is stopped to let other messages run.
-//! `docs/reference/time.md` describes the rules, and `tests/conformance/time` has the test
+//! The Node and Python packages follow the same rules, and `tests/conformance/time` has the test
 //! cases.
+//!
+//! By default, a batch is in **sharing mode**: time is reserved for each waiting message, and the
+//! running handler gets the rest. With a 30 s timeout, the first of three handlers is stopped after
+//! 23 s, and the first of ten after 14.5 s. In **patient mode** (see [`allows_long_turns`]), fewer
+//! messages start, and each can use at least half of the handlers' time if that much is left.
+//!
+//! Two costs are accepted. One slow success or a slow connection attempt can make a patient
+//! invocation return quick messages that would have fit. And a message that blocks the thread also
+//! stops those that run beside it, so they do not finish before their sixth receive.
 //!
 //! This file never reads the clock. A test compiles it on its own, so it must not import anything
 //! from the crate.
@@ -177,7 +186,7 @@ pub(crate) fn may_start_call(
 }
 
 /// Returns whether a batch starts fewer messages and lets each run longer, instead of sharing the
-/// time among all of them. `docs/reference/time.md` calls this "patient mode".
+/// time among all of them. This is patient mode.
 ///
 /// For SQS, this mode applies if stopping a handler does not roll back its work, as on Redis. It
 /// also applies if the highest receive count is [overdue](is_overdue), because a slow message might

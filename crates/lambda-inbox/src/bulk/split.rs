@@ -1,5 +1,9 @@
 //! Splits a failed set (the messages that share one transaction), so that one bad message does not
 //! fail the others.
+//!
+//! A message that hangs uses up its whole first delivery, and sets then become four times smaller
+//! with each receive. In a batch of 10, 100 or 10,000 it runs alone from receive 3, 5 or 8, so the
+//! queue needs a `maxReceiveCount` of at least 5, 7 or 10.
 
 use crate::batch::Batch;
 use crate::outcome::{Outcome, Verdict, VerdictDetail};

@@ -88,6 +88,16 @@ use std::future::Future;
 /// - If a handler ends or aborts the inbox's transaction, and then returns the error from a later
 ///   statement, the log message describes the bug, but the `boundary_violations` metric does not
 ///   count it.
+/// - After a migration replaces an enum type, one message fails on each connection, which the inbox
+///   then replaces. Inside `nested`, the handler is rerun instead. If you convert that error to
+///   your own type and ignore it, those writes keep failing until the connection is recycled after
+///   30 minutes.
+/// - If you run one SQL string with an `i64` and later with an `f64`, sqlx reuses the first
+///   statement, and stores 10.5 as 4622100592565682176. A plain sqlx pool does the same.
+/// - At SERIALIZABLE, `publish` locks its FIFO group until the commit, so publish to groups in a
+///   fixed order.
+/// - Above READ COMMITTED, messages that often change the same row use up their immediate retries.
+///   Run one at a time, or read that row with `FOR UPDATE` at READ COMMITTED instead.
 ///
 /// # Cancellation
 /// When a handler runs out of time, its future is dropped and its work is rolled back. That can

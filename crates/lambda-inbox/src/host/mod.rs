@@ -32,6 +32,9 @@ use tower::Service;
 /// `panic = "abort"`. On Lambda with the `emf` feature, it also writes CloudWatch metrics to the
 /// log, unless another metrics recorder is already installed.
 ///
+/// If you call `lambda_runtime::run` instead, you still get the metrics, but no SnapStart hook, and
+/// no log unless you install a subscriber.
+///
 /// # Outside of Lambda
 /// With the `poll` feature, it polls the queue in `LAMBDA_INBOX_QUEUE_URL`, receives up to ten
 /// messages at a time, and deletes those that have committed. To increase throughput, run more

@@ -257,6 +257,9 @@ impl InboxBuilder {
     ///
     /// Enabling it also skips the check, which reads `pg_locks` at each commit above READ COMMITTED
     /// and so takes longer the more locks the server has.
+    ///
+    /// ANALYZE and REFRESH MATERIALIZED VIEW lock tables too. Temporary and new tables do not
+    /// count, unless the handler drops them.
     pub fn allow_late_locks(mut self, allow: bool) -> Self {
         self.isolation.allows_late_locks = allow;
         self
@@ -280,6 +283,11 @@ impl InboxBuilder {
     ///
     /// Whitespace and field order never matter in JSON. Other bodies are compared byte for byte,
     /// except with EDI keys, which have their own rules and ignore this setting.
+    ///
+    /// Bodies are compared by their hashes, and a key that was stored without one matches any body.
+    /// A 128 MB function is too small to hash several megabytes of JSON. Rust hashes a DynamoDB
+    /// stream record's timestamp differently from Node and Python, so if you take the key from such
+    /// a record and change languages, list `/dynamodb/ApproximateCreationDateTime` in both.
     pub fn may_differ<P: Into<String>>(mut self, pointers: impl IntoIterator<Item = P>) -> Self {
         self.may_differ = pointers.into_iter().map(Into::into).collect();
         self
@@ -334,6 +342,9 @@ impl InboxBuilder {
     /// [`HandlerError::retry_after`](crate::HandlerError::retry_after) has no effect. An
     /// application that polls its queue defaults to a maximum of one hour instead.
     ///
+    /// The last delays are shortened, so that a message reaches the dead-letter queue before it
+    /// expires. Poison and mismatched messages get no backoff.
+    ///
     /// The function needs network access to SQS and the `sqs:ChangeMessageVisibility` permission.
     #[cfg(feature = "sqs")]
     pub fn retry_pause_max(mut self, pause: Duration) -> Self {
@@ -349,6 +360,11 @@ impl InboxBuilder {
     ///
     /// The function needs network access to SQS and the `sqs:ChangeMessageVisibility` permission.
     /// This does not enable backoff, and has no effect on a queue without a dead-letter queue.
+    ///
+    /// On a FIFO queue, each poison message costs the messages behind it in its batch one receive
+    /// and one visibility timeout, so they survive up to `maxReceiveCount` - 1 such messages. It
+    /// costs more if `delay` times `maxReceiveCount` exceeds the visibility timeout. With our
+    /// templates' settings and 30 s, a group waits about 14 minutes for the first one.
     #[cfg(feature = "sqs")]
     pub fn poison_retry(mut self, delay: Duration) -> Self {
         self.poison_retry = Some(delay);

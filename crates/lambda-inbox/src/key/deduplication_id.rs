@@ -30,6 +30,9 @@ const FIELD: &str = "MessageDeduplicationId";
 /// SQS replaces the id when it moves a message to the dead-letter queue, so do not use this
 /// strategy to consume that queue.
 ///
+/// If the inbox falls back to another id, a producer's retry is processed again. If it uses a hash
+/// that it cannot detect, such as a truncated one, the second of two identical events is skipped.
+///
 /// Source: SQS Developer Guide, "Using the message deduplication ID".
 #[derive(Clone, Debug, Default)]
 pub struct DeduplicationId {

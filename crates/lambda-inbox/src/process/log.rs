@@ -19,6 +19,12 @@ use tracing_subscriber::{EnvFilter, Layer};
 ///
 /// Each line has a timestamp, because Lambda treats a line without one as INFO, and drops it if the
 /// function's level is above that (AWS Lambda Developer Guide, "Log-level filtering").
+///
+/// The inbox's two spans add about 700 bytes to each line that a handler logs. To omit them, set
+/// `RUST_LOG=info,lambda_inbox::batch::span=off`. Your own lines then lose their `message_id`, and
+/// your traces lose the spans. With Lambda's JSON log format, which sets `AWS_LAMBDA_LOG_LEVEL`,
+/// that needs your own subscriber. If you export traces, give that subscriber
+/// `.json().with_span_list(false)` instead, which also omits the request ID.
 pub fn install_log() {
     let level = AWS_LAMBDA_LOG_LEVEL.in_env().or_else(|| RUST_LOG.in_env());
     let level = level.as_deref().unwrap_or(RUST_LOG.default);
@@ -51,6 +57,11 @@ pub fn install_log() {
 /// sqlx's events from the layer. The inbox then logs a warning that explains the fix, provided that
 /// your filters allow it. If each layer has its own `.with_filter(..)`, keep those and add
 /// `.with(second_pool_layer(EnvFilter::new("trace")))`.
+///
+/// The warning does not fail the message. It misses a write if the pool's statement logging is
+/// disabled, a `max_level` feature of `tracing` has removed DEBUG events, or a spawned task writes.
+/// It also misses COPY, SQL functions that write, statements that begin with a block comment or
+/// BEGIN, and handlers that panic or are stopped.
 pub fn second_pool_layer<S: Subscriber>(filter: EnvFilter) -> impl Layer<S> {
     other_connections::layer(filter)
 }

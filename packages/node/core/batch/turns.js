@@ -1,7 +1,7 @@
 'use strict';
 
 // The rule for time, on Postgres and on Redis: in which order messages run, which may start, and for how long.
-// docs/reference/time.md describes the rule, and tests/conformance/time has its test cases.
+// crates/lambda-inbox/src/batch/turns.rs explains the rule, and tests/conformance/time has its test cases.
 
 const { POSTPONED } = require('../outcome/verdict');
 const { RESERVE_MS, isSuspect, receivesOf } = require('../record/messages');

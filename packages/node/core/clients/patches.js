@@ -1,7 +1,8 @@
 'use strict';
 
-// Installs every change to the user's clients that outlasts a message. "What the package patches" in docs/reference/clients.md lists
-// them for users, and a test fails for a patch that the list lacks. Each function installs its patch once, however often it is called.
+// Installs every change to the user's clients that outlasts a message. The patches detect writes outside of `tx`, implement `join` and
+// hooks, and show whether a COMMIT has succeeded. Calls outside of a handler pass through unchanged, except that the `error` listener keeps
+// any dropped connection of the pool from crashing the process. Each function installs its patch once, however often it is called.
 
 const { wrap } = require('./wrap');
 

@@ -1,3 +1,11 @@
+// Polls SQS outside Lambda, by converting each batch into the event that Lambda would send, so the keys are the same. The `seconds` of
+// `poll` replace Lambda's timeout, and apply to the whole batch. After SIGTERM, `poll` finishes its batch and returns, and you should then
+// close your pool. In Python, call `poll` from the main thread.
+//
+// If you write your own poller, request all message attributes and pass the queue's ARN, because keys and FIFO ordering depend on them.
+// Only delete the messages that the response does not list, delete nothing if the handler throws, and leave sqs-consumer's
+// `alwaysAcknowledge` off. Outside Lambda, the packages write no metrics, and do not detect two applications that share a consumer name.
+
 import { GetQueueAttributesCommand, type Message, SQSClient } from '@aws-sdk/client-sqs';
 import type { Response } from 'lambda-inbox';
 import { Consumer } from 'sqs-consumer';

@@ -2,6 +2,16 @@
 
 // The work that a joined handler has started and has not awaited. We wait for it, because the asynchronous context is unreliable if two
 // messages overlap: a limiter such as p-limit 3 starts each job in the context of the job that has just ended.
+//
+// If the handler returns, we wait for its queries and connections before the COMMIT, and then up to 1 s for HTTP requests and short timers,
+// whose writes commit separately with a warning. If it throws, we wait before the ROLLBACK, for up to 30 s while the work makes progress.
+// Waits for timers, requests and promises use at most a quarter of the invocation's time. We do not wait for intervals or `unref` timers,
+// but an uncleared `setTimeout` or an unread `fetch` body delays the message.
+//
+// Work that outlasts the wait can still read. If its message failed, its writes are rejected, and the first rejection reruns the current
+// message, on whose behalf a limiter may have run it. If its message committed, each write waits for the current message, and is rejected
+// and lost if a handler that was stopped or failed may have been waiting for it. One gap remains: a failed message's job that a limiter
+// runs in an earlier message's context can write on a new connection, unless the user binds it with `AsyncResource.bind`.
 
 const { asyncHooks, builtin } = require('../../ground/builtin');
 const { nextTurn, realSleep } = require('../../ground/deadline');

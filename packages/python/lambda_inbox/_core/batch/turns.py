@@ -1,6 +1,6 @@
 """The rule for time, on Postgres and on Redis: which messages start, in which order, and for how long.
 
-docs/reference/time.md describes the rule, and tests/conformance/time has its test cases. All times are in seconds.
+crates/lambda-inbox/src/batch/turns.rs explains the rule, and tests/conformance/time has its test cases. All times are in seconds.
 """
 
 from __future__ import annotations

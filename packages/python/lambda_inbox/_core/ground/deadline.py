@@ -1,4 +1,11 @@
-"""Stops work that takes too long: by a signal, or with asyncio by cancelling it."""
+"""Stops work that takes too long: by a signal, or with asyncio by cancelling it.
+
+The process's own signal handler and timer are restored afterwards, and its alarm is delayed until the end of the batch at the latest. If
+that signal handler raises during an asynchronous batch, we wait a second for the batch to stop, and it may then keep its transaction open.
+In rare cases, our signal leaves a `threading.Condition` or `queue.Queue` locked, or on Python 3.9 any lock, or makes a pool lose a
+connection that was taken just before its `with` block. A running query gets 200 ms to be cancelled, and otherwise keeps its locks until its
+statement timeout.
+"""
 
 from __future__ import annotations
 

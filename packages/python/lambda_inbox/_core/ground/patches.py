@@ -1,5 +1,5 @@
-"""Installs every change to Python or to the user's clients that outlasts a message. "What the package patches" in
-docs/reference/clients.md lists them for users, and a test fails for a patch that the list lacks.
+"""Installs every change to Python or to the user's clients that outlasts a message. The patches follow a handler into its threads, find
+unawaited tasks, unflushed changes and writes outside of `tx`, and implement `join`. Calls outside of a handler pass through unchanged.
 
 A `Wrap` takes the original function and returns its replacement. The replacements live with the code that needs them."""
 
