@@ -26,6 +26,7 @@ EXPLAINED = {
         "CKV_AWS_173",  # Lambda's environment variables
     },
     "S3 blocks public access to a new bucket by default": {"CKV_AWS_53", "CKV_AWS_54", "CKV_AWS_55", "CKV_AWS_56", "CKV2_AWS_6"},
+    "The database has a standby by default, behind a condition that checkov cannot evaluate": {"CKV_AWS_157"},
     "Reserved concurrency throttles messages into the DLQ": {"CKV_AWS_115"},
     "A function's own DLQ gets no messages from an event source mapping": {"CKV_AWS_116"},
     "A function needs a VPC only to reach a private database": {"CKV_AWS_117"},
@@ -39,7 +40,6 @@ EXPLAINED = {
         "CKV_AWS_272",  # Code signing
         "CKV_AWS_338",  # A year of logs
         "CKV_AWS_118",  # RDS Enhanced Monitoring
-        "CKV_AWS_157",  # RDS Multi-AZ
         "CKV_AWS_23",  # A description for each security group rule
     },
 }
