@@ -1,6 +1,9 @@
 'use strict';
 
 // A function uses one of the three forms, so each is loaded when it is called. index.d.ts describes them.
+//
+// The package is JavaScript with types in comments, so that it installs from git without a build. TypeScript would need a `prepare` script,
+// which pnpm refuses by default and `--ignore-scripts` skips.
 
 const { BulkError } = require('./core/bulk/error');
 const { NotDone } = require('./core/ground/errors');

@@ -2,6 +2,9 @@
 //!
 //! A command runs in this process by default. With `--function`, it runs in a deployed Lambda
 //! function instead, which can reach a database in a private network.
+//!
+//! Both run the same code, so they give the same result. A bastion host would expose all tables,
+//! and an HTTP API would need its own authentication.
 
 use crate::aws::{ATTEMPTS_MAX, INITIAL_BACKOFF, preload_credentials};
 use crate::print::{escape_strings, shell_quote_if_needed};

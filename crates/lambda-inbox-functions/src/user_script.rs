@@ -1,5 +1,7 @@
 //! Runs the user's own SQL script. Error messages include the line number if it can be found. They
 //! omit any string literal that Postgres quotes in a syntax error, because it may be a password.
+//!
+//! The script is never split to report line numbers, because that could break one that works.
 
 use lambda_runtime::Error;
 use sqlx::postgres::{PgDatabaseError, PgErrorPosition};

@@ -18,6 +18,9 @@
 //! The SQL for the inbox's tables is in this crate, which does not call the Lambda runtime or the
 //! AWS SDK. It requires PostgreSQL 14 or later, for `client_connection_check_interval`.
 
+// A module may only use those listed after it: inspect, parked, prune, outbox, calls, post_commit,
+// claim, connection, tables, error, sql, schema, key.
+
 mod calls;
 mod claim;
 mod connection;

@@ -2,6 +2,14 @@
 // On docs.rs, label each item with the features that it needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// The modules form layers, and a module may only use those listed after it:
+//
+// - Entry points: fuzzing, host, dynamodb, redis, expiring, inbox, router
+// - Extras: streams, bulk, verify
+// - Processing a batch: service, postgres, backoff, once, batch, record, settings
+// - Messages: outbox, handler, key, envelope, source
+// - Utilities: metrics, emf, outcome, deadline, error, sqs, address, json, process
+
 #[doc(hidden)]
 pub mod address;
 #[cfg(feature = "sqs")]

@@ -1,4 +1,7 @@
-"""Deploys a packaged template, runs its migration, and starts its functions."""
+"""Deploys a packaged template, runs its migration, and starts its functions.
+
+A running stack is never updated, because LocalStack reports success for an update that failed.
+"""
 
 import copy
 import functools

@@ -1,6 +1,11 @@
 'use strict';
 
 // `lambda-inbox/connect`: the options of a pool, from the variables that all our functions read.
+//
+// A longer idle timeout belongs in the generated pool, because here it would override the user's own.
+// To start faster, we could trust fewer certificate authorities, which would reject servers that work
+// today, or omit source maps, which saves a tenth of a cold start but removes the source lines from
+// errors. Minifying, and lazy imports in Python, gained almost nothing.
 
 const { requireFromHere } = require('../core/ground/builtin');
 const { markAsRead, variable, whole } = require('../core/settings');

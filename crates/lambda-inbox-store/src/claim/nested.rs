@@ -7,6 +7,9 @@
 //!
 //! So before sqlx creates its savepoint, this module creates a spare one with the same name.
 //! Whichever of the two the rollback finds, it undoes only the nested work.
+//!
+//! That costs two round trips. Renaming savepoints in a proxy would triple every message's system
+//! calls, and a query afterwards cannot tell whether a transaction has lost writes.
 
 use crate::connection::out_of_sync_error;
 use crate::connection::types::TYPE_LOOKUP_COUNT_SQL;

@@ -20,6 +20,9 @@
 //!
 //! The next message's claim can follow the COMMIT in the same query. If that claim fails, the error
 //! is ignored, and the next message sends a claim of its own.
+//!
+//! A check after the COMMIT could not replace the proof, because Postgres cannot tell whether a
+//! handler's own COMMIT included all of its work.
 
 use super::begin::{CLEAN_UP_SQL, Limits, Transaction, begin_after_clean_up_sql};
 use super::{BoundaryViolation, Claim, ClaimOrConnection, ClaimResult, Failure, claim_arguments};

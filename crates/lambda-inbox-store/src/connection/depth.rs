@@ -20,6 +20,11 @@
 //!   left a savepoint with this name.
 //!
 //! [`nested`](crate::nested()) has none of these problems.
+//!
+//! Raising the depth takes 15 round trips for each new connection. Doing it in one leaks memory and
+//! depends on the order of two statements inside sqlx, and with a lower depth, writes escape behind
+//! a pooler after a few failed `begin()` calls. It needs `sqlx-core`, which has no semver
+//! guarantee. Pinning that crate would block users' sqlx updates, so a weekly job tests it.
 
 use crate::connection::{Connection, Session};
 use sqlx::postgres::PgTransactionManager;

@@ -7,6 +7,11 @@
 //!   The retry then finds the duplicate.
 //! - A handler that takes a lock and then reads gets the rows from before that *late lock*. The
 //!   commit trigger therefore rejects such a transaction: see `migrations/0029_late_locks.sql`.
+//!
+//! A fixed READ COMMITTED would make code that relies on a strict default lose updates. For the
+//! same reason, the inbox's own statements choose their level instead of setting it on a pooled
+//! role. The check is in the trigger because that serves all languages, and still works after a
+//! handler has switched to a role without privileges on the inbox's schema.
 
 /// A transaction's [isolation level](https://www.postgresql.org/docs/current/transaction-iso.html).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

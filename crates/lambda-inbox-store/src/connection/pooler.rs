@@ -3,6 +3,12 @@
 //! The configured kind is used until a connection contradicts the configuration. From then on, the
 //! process assumes a *plain* pooler, which is one that does not track prepared statements. That
 //! assumption works with any pooler, and without one.
+//!
+//! sqlx numbers its statements from 1 on each connection, so behind a plain pooler, a session can
+//! run another client's statement. The statement cache is disabled there, because
+//! `.persistent(false)` is easy to forget and `query!` lacks it. Closing statements before each
+//! COMMIT would cost a round trip and still collide. Tracking is relied on only if the user
+//! declares it, because an operator can disable it later.
 
 use crate::connection::Connection;
 use crate::error::{STATEMENT_EXISTS, Stage, StoreError};

@@ -2,6 +2,9 @@
 //!
 //! Two different messages can share a key if the key is not specific enough, or if a sequence of
 //! numbers restarts. Skipping the second message as a duplicate would lose its effect.
+//!
+//! Users list the fields that may differ, so a misspelled field only causes a reported mismatch. In
+//! a list of the fields that must match, a misspelling would make all bodies equal.
 
 use crate::key::canonical_json::{self, without_bom};
 use crate::key::path_list;
@@ -23,8 +26,16 @@ use std::fmt;
 /// something else, such as an EDI interchange with normalized line endings, or the id of a DynamoDB
 /// Streams record.
 ///
-/// The stored length also determines who may commit the transaction. See "Fingerprint lengths" in
-/// `docs/reference/schema.md`.
+/// The stored length also tells the commit trigger who may commit the transaction, which needs no
+/// extra column. With *n* hashes, padding makes the length one of these:
+///
+/// | Bytes | Who commits | Written by |
+/// |---|---|---|
+/// | 1 | The user's code | `claim`, or `claim_message` with `caller_commits` and no hash |
+/// | 4 | The library | `claim_message` with no hash |
+/// | 32*n* + 1 | The library | Rust, `claim_message` and `claim_set` |
+/// | 32*n* + 2 | The library, possibly without waiting for the disk | Rust with one flush |
+/// | 32*n* + 3 | The user's code | `claim_message` with `caller_commits` |
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fingerprint(Vec<u8>);
 

@@ -6,6 +6,10 @@
 //! The SQL function `lock_unsent`, which the Node and Python packages also call, reads the messages.
 //! The search for their ids is in this file, because the SQL function `find_unsent` needs a round
 //! trip for each destination, and cannot skip the messages that have failed recently.
+//!
+//! In exchange, a transaction stays open during the call to SQS. Leases would expire while a
+//! function is frozen, logical replication needs a long-running process, and a cursor misses late
+//! commits.
 
 use super::{DueMessage, FORCE_INDEX_SCAN};
 use crate::schema::{Profile, Schema, Table};

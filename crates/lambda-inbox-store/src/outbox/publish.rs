@@ -1,5 +1,9 @@
 //! Inserts outgoing messages into the outbox, in the same transaction as the handler's other
 //! changes.
+//!
+//! A lasting id depends on neither the clock, nor the queue, nor the server's identity: a business
+//! key implies no time, a resend may use another queue, and a restore changes the server.
+//! `migrations/0013_publish.sql` explains its format.
 
 use super::OutboxRow;
 use crate::key::Entry;

@@ -1,6 +1,10 @@
 //! Checks a consumer's deployment, for example whether another function uses the same consumer
 //! name. The rules and warnings are in the SQL function `check_consumer`, which the Rust, Node and
 //! Python libraries share.
+//!
+//! A shared name is only a warning, because two functions may share one on purpose, and both
+//! receive batches while one replaces the other. Binding a name to its first function would block
+//! that.
 
 use crate::connection::Connection;
 use crate::key::Consumer;

@@ -3,6 +3,10 @@
 //! consumers reads these declarations to avoid deleting another deployment's keys early.
 //!
 //! The rules are in `migrations/0020_retentions.sql`.
+//!
+//! A prune must name its consumers, because pruning all of them by default would give each the
+//! shortest retention on the database. A name without keys may be misspelled or new, so it counts
+//! as wrong only if an active consumer has no prune.
 
 use super::report::ParkedBacklog;
 use super::retention::GRACE;

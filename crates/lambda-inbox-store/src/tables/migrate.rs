@@ -4,6 +4,9 @@
 //! All migrations run in one transaction, using the simple query protocol. This works through a
 //! pooler, and never leaves a lock or a partial schema behind. The drawback is that no migration
 //! can use `CREATE INDEX CONCURRENTLY`.
+//!
+//! sqlx's `Migrator` would take a session-level lock, and trusting the schema version alone would
+//! repair nothing.
 
 use crate::schema::Schema;
 use crate::sql::{execute, fetch};

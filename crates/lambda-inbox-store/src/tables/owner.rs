@@ -8,6 +8,9 @@
 //! be a consumer's role that still needs them. `inboxctl doctor` reports these objects.
 //!
 //! `wrong_owners.sql` lists the objects. Add each new table, sequence and function there.
+//!
+//! One list is harder to forget than a block in each migration. Transferring the whole schema could
+//! include the user's objects, and `SET ROLE` alone would not repair existing ones.
 
 use crate::schema::{Schema, dollar_quote};
 use crate::sql::milliseconds;

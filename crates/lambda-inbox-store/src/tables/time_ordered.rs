@@ -8,6 +8,9 @@
 //! The table is in the same schema as `inbox`, the table of the keyed layout, so one schema can
 //! serve consumers of both layouts. It is created on demand, because most inboxes never need it. A
 //! migration that changes `inbox` must change this table too.
+//!
+//! Partitioning by processing time would let duplicates through, hash partitions would never
+//! expire, and pg_partman drops partitions without checking their keys.
 
 use crate::schema::{Schema, time_ordered_table};
 use crate::sql::{execute, has_table};

@@ -3,7 +3,8 @@
 //!
 //! A [`Simulator`] delivers messages to any [`Consumer`](crate::consumer::Consumer). It uses a
 //! virtual clock, so visibility timeouts expire without waiting. Runs are reproducible, given the
-//! same seed and the same responses from the consumer.
+//! same seed and the same responses from the consumer. An emulator would not do, because emulators
+//! keep MessageIds on a redrive, never mix FIFO groups in a batch, and run in real time.
 //!
 //! ```
 //! use lambda_inbox_testkit::consumer::{from_fn, Invocation};

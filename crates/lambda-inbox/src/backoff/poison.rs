@@ -5,6 +5,13 @@
 //! On a FIFO queue, this also protects the healthy messages behind such a message in its batch and
 //! group. They would otherwise be redelivered with it each time, use up their receives, and reach
 //! the dead-letter queue too.
+//!
+//! That ordering relies on SQS behavior that we have not confirmed through Lambda. The setting is
+//! therefore disabled by default, and never applies after an ordinary error.
+//!
+//! We do not copy a message to the dead-letter queue ourselves. A copy lacks
+//! `DeadLetterQueueSourceArn`, so a redrive could not find its queue. It also gets a new id and
+//! age, can be duplicated by a crash or dropped by FIFO deduplication, and needs more permissions.
 
 use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::record::Record;

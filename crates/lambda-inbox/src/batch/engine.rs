@@ -1,4 +1,21 @@
 //! The interface between [`service`](crate::service) and the database that stores the keys.
+//!
+//! # Adding an engine
+//! Create a folder next to `dynamodb/` and `redis/`.
+//!
+//! 1. Implement `Engine`. Its `process` method assigns each record a verdict. The method's comment
+//!    lists its responsibilities, such as keeping groups in order and stopping slow handlers.
+//! 2. Add a public type like `RedisInbox`, with its own `Handler` trait. Its `handler` method
+//!    passes the engine to `InboxService::new`, along with the error to return for stream events.
+//!    Its builder wraps `InboxBuilder` and calls `into_non_postgres_settings`, so add your feature
+//!    to that function's `cfg`.
+//! 3. If the engine keeps connections open, implement `Connections` from `process/connections.rs`
+//!    and register them, so that they are closed before a snapshot and checked before polling.
+//! 4. Declare the module in `lib.rs`, behind a feature. Add its settings to `table.rs` in
+//!    `lambda-inbox-connect`, and its errors to `BuildError` and `EventError`.
+//! 5. Update the tools: `is_on_redis_or_dynamodb` in `doctor/model/parts.rs`,
+//!    `check_engine_support` in `cli.rs`, and the redrive's `KeyStore`.
+//! 6. Add the engine to the shared suite in `crates/lambda-inbox/tests/behaviour/engines`.
 
 use super::Batch;
 use crate::error::{InboxError, Outage};

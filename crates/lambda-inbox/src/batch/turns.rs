@@ -15,6 +15,11 @@
 //!
 //! This file never reads the clock. A test compiles it on its own, so it must not import anything
 //! from the crate.
+//!
+//! With equal shares, no message would finish if the batch does not fit, and a fixed limit would
+//! stop a long message on every delivery. A table of stopped messages would need its own privileges
+//! and pruning. A FIFO group never continues past a stuck message, because that needs
+//! `maxReceiveCount`, and a wrong value would break the order.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -310,7 +315,8 @@ pub(crate) fn finished_positions(messages: &[LookedUpMessage<'_>]) -> Vec<usize>
 /// Redelivered messages whose keys are absent are postponed if the highest receive count of a
 /// finished message is 3, 5, 7 and so on. Nothing is postponed on even counts, because some
 /// applications fail the whole invocation if any message is unfinished, and the postponed messages
-/// would then never run.
+/// would then never run. Starting at the second receive would cost a receive after every ordinary
+/// crash, and most functions cannot reach SQS to delete the finished messages themselves.
 pub(crate) fn postponed_positions(messages: &[LookedUpMessage<'_>]) -> Vec<usize> {
     let highest = finished_positions(messages)
         .into_iter()

@@ -3,6 +3,10 @@
 //!
 //! Resending is always safe, because each transaction writes the message's key on the condition
 //! that the key does not exist yet. At most one transaction can therefore succeed.
+//!
+//! An "in progress" state with a lease would write twice after a crash. A request token derived
+//! from the key would last only ten minutes, and could report success without writing after
+//! `forget`.
 
 use super::failure::{FailureKind, RequestFailure};
 use super::item::{self, Item};

@@ -2,6 +2,9 @@
 //! body, so they are never copied into a verdict's reason.
 //!
 //! <https://docs.aws.amazon.com/amazondynamodb/latest/APIReference/API_TransactWriteItems.html>
+//!
+//! If a transaction is cancelled, only the first reason refers to the key. Treating any other
+//! reason as a duplicate would lose the message.
 
 use super::item::Item;
 use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};

@@ -1,4 +1,18 @@
 //! The protocol of [`once`](super::once): record an attempt, make the call, and record its outcome.
+//!
+//! Nothing can roll back a call, so unlike a claim it needs an "in progress" state. We rejected:
+//!
+//! - Committing the key before calling, which loses calls.
+//! - Running the `check` before every call, because searches lag.
+//! - Calling before the transaction, which cannot validate the order first.
+//! - The message's key as a default id, which a redrive changes.
+//! - Treating connection errors as "not done", because after a redirect or a second request, a
+//!   client reports "connection refused" although the service has acted.
+//! - Pausing calls after several unknown outcomes, which lets a few messages block all others.
+//!
+//! The consumer's name, the spare connection and the time limit are in a task-local, so a call from
+//! a spawned task compiles, and fails without calling the service. Passing `tx` instead would need
+//! a wrapper type, whose mutable borrow would rule out concurrent calls.
 
 use super::error::{OnceError, label};
 use super::request::{DROPPED, Prepared};

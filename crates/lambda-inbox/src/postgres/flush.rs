@@ -10,6 +10,10 @@
 //!   together with the unflushed COMMIT.
 //! - If there is no such transaction, or it does not commit, the worker reads the row again before
 //!   its next claim. This read can use any connection.
+//!
+//! Comparing WAL positions instead would not cover standbys. One flush is disabled by default,
+//! because an older function that is still running would acknowledge duplicates before their keys
+//! are on disk.
 
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;

@@ -7,6 +7,10 @@
 //!
 //! An attempt takes a [`RecordSet`], so that bulk handlers can share the code that claims, commits
 //! and retries. In `one_by_one`, a set always holds one record.
+//!
+//! The engine depends on sqlx's connection state, so teams with another client copy a recipe
+//! instead of getting a second engine. The recipe uses `claim_message` and `prove`, because with
+//! `claim`, a handler's own COMMIT would store the key with half of the work.
 
 mod database;
 pub(crate) mod duplicates;

@@ -8,6 +8,10 @@
 //! If a record has to wait for a permit, its key is read immediately but claimed only once the lane
 //! has the permit. As a result, duplicates need no permit, and no claim is left behind if time runs
 //! out.
+//!
+//! Each key is claimed separately, so that a cluster can distribute the keys. One script per batch
+//! would need all keys in one hash slot, and marking them at the end would let a crash repeat the
+//! whole batch. Handlers are stopped here too, because a few that hang would starve the rest.
 
 use super::connection::with_deadline;
 use super::gate::HandlerGate;

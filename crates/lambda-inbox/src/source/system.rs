@@ -2,6 +2,21 @@
 //!
 //! The methods that describe a source's behavior use an exhaustive `match`, so a new source does
 //! not compile until all of them cover it.
+//!
+//! # Adding a source
+//! A source that Lambda polls needs no change to `service.rs` or to an engine.
+//!
+//! 1. Add cases to `tests/conformance`, with events and their expected keys, groups and bodies.
+//! 2. Add a variant to `System`, and fill in the matches that the compiler reports. Also add it to
+//!    `from_event_source` and `from_key_source`, which map names to variants.
+//! 3. Add a file to `streams/events/` that converts the event to `StreamRecord`s, like `kafka.rs`,
+//!    and call it from `read_records`.
+//! 4. Make the cases pass in both packages. `source/events` parses events, and
+//!    `streams/parking/note` defines when the source discards a record. For Node, add the event's
+//!    type to `index.d.ts`.
+//! 5. Add the source to the messages in `error.rs`, and to `docs/guide/other-sources.md`.
+//! 6. Update the tools: the test kit's `source/` builds events, `doctor/model/stream.rs` reads
+//!    event source mappings, and `template.yaml` and `crates/inboxctl/init` deploy them.
 
 /// The kind of stream or broker that a record is from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

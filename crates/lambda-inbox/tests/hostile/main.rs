@@ -3,6 +3,16 @@
 //! only if it has committed.
 //!
 //! `make test-all` runs fixed seeds. `make hostile` searches with new seeds, for as long as one likes.
+//!
+//! On streams and brokers, a record may be parked only if its own handler fails, and stay stored
+//! only behind a failing record of its group. No batch may be discarded, and once the handler is
+//! fixed, each such record must run once.
+//!
+//! `--bad-releases` sends valid records through two broken releases, and simulates elapsed time by
+//! changing the table's timestamps. It does not cover releases that hang or crash,
+//! `LAMBDA_INBOX_OVERTAKE=off`, quorum queues, or records that are 20 hours old. On DynamoDB, an
+//! emulator means that only our side of the protocol is tested. The generator avoids the sqlx bug
+//! that `behaviour/handlers/sqlx_cancelled_commit.rs` reproduces.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -2,6 +2,8 @@
 
 Each message gets a file in `deliveries`, with a line `received` for each delivery, and then `deleted` or `dead-lettered`.
 We observe the poller and not the function's response, because the mapping's settings decide what is deleted.
+
+A short visibility timeout would send healthy messages to the DLQ on a slow machine, and the queue's counts also reach zero during retries.
 """
 
 import os

@@ -2,6 +2,8 @@
 
 // The engine for bulk handlers, which process a set of messages in one transaction. If a set
 // fails, sets.js halves it until the failing messages are found.
+//
+// A message can represent a set (`members`, `claimSql`), so that both share one claim and commit.
 
 const { PostgresEngine } = require('../postgres/engine');
 const { findDuplicatesInBulk } = require('./look-up');

@@ -2,6 +2,10 @@
 
 // Lets an ORM run its own transaction on a node-postgres client on which ours is open. Its BEGIN is not sent, and its COMMIT becomes
 // our proof and COMMIT. So what it writes before its COMMIT belongs to the message, and what it does afterwards follows the real one.
+//
+// Holding the connection ourselves means that the code that guards it exists once per driver. In exchange, we depend on each ORM's
+// internals. An ORM that we do not recognize runs its own transaction, and the server still rejects a COMMIT without the proof. Confirming
+// the ORM's COMMIT early would run its hooks too soon, and a pool of our own would lack the user's settings and listeners.
 
 const { hasState } = require('../ground/errors');
 const { NotLent, hasEnded } = require('./driver');

@@ -1,6 +1,8 @@
 'use strict';
 
 // Reads a handler's SQL before it is sent. The text cannot show what a function, a view or a trigger does.
+//
+// The server still rejects any COMMIT that we miss. A read-only transaction around each query outside `tx` would cost two round trips.
 
 /** Comments, strings and quoted names. */
 const QUOTED = /--[^\n]*|\/\*.*?\*\/|\be'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|\$([a-z_]\w*|)\$.*?\$\1\$/gis;

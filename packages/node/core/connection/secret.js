@@ -1,6 +1,9 @@
 'use strict';
 
 // Gets the password for one new connection: from Secrets Manager, or as an IAM token. We keep none, because they change.
+//
+// The SDK is loaded at the start, so that it does not use up the first batch's time. Reading the secret without it would save a third of a
+// cold start, but we would have to maintain our own request signing.
 
 const { textOf } = require('../ground/aws');
 const { builtin } = require('../ground/builtin');

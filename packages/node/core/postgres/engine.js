@@ -1,6 +1,11 @@
 'use strict';
 
 // The steps of one invocation on Postgres. The router, the service and streams/ call them.
+//
+// The response is based on the table, or on a proof sent with the COMMIT, and never on what a handler
+// reports. `createInbox` runs the transaction, because a handler that runs its own can forget `claim`,
+// or undo a refused claim with a savepoint. A duplicate raises no SQL error, which would fill the
+// server's log.
 
 const { Lanes } = require('../batch/lanes');
 const { count, report, warnAboutNilIds } = require('../batch/report');

@@ -2,6 +2,14 @@
 
 // Decides whether a batch can omit the query that looks up its keys, which saves a round trip. That
 // is safe if each handler starts after its claim, because the claim also detects a duplicate.
+//
+// The look-up also tests an idle connection. The first claim can do that instead, because it is sent
+// before its message's turn and waits at most 5 ms for a lock, so a timeout means that the server has
+// not responded. As part of the turn, a dead connection would cost a healthy message a receive.
+//
+// That early claim is not possible with a bulk handler, a client that runs its own transactions,
+// Python's listeners, or several workers, which cannot distinguish an outage from a busy pool. These
+// skip the test only within `IDLE_MAX_MS` of the last batch.
 
 const { clock } = require('../ground/clock');
 const { receivesOf } = require('../record/messages');

@@ -5,6 +5,10 @@
 // These sources cannot redeliver an individual record, so the invocation fails unless every record
 // has committed or is in the table `inbox_parked`. A row there is either stored (retried
 // automatically) or parked (waiting for an operator).
+//
+// The core still knows two things of streams. A message has the fields `item` and `parking`, which
+// affect its key, time limit, look-up and verdict, and the lanes call the `Parking` and `CrashDetector`
+// interfaces.
 
 const { partialBatchResponse } = require('../batch/response');
 const { clock } = require('../ground/clock');

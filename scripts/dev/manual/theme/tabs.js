@@ -3,7 +3,7 @@
 'use strict';
 
 (() => {
-  const LANGUAGES = ['TypeScript', 'Python', 'Rust'];
+  const LANGUAGES = ['Rust', 'TypeScript', 'Python'];
   const STORED_AS = 'lambda-inbox-language';
 
   /** @typedef {{ language: string, label: Element, block: Element, button: HTMLButtonElement }} Tab */

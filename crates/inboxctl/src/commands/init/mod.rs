@@ -1,5 +1,9 @@
 //! `inboxctl init`: generates a project. The Node and Python packages have this command too, and
 //! all three must generate identical files.
+//!
+//! A template is for one language and one source, because a universal one would be unreadable. The
+//! migrate and prune functions are two more handlers in the project's code, so they need no
+//! separate build.
 
 mod origin;
 mod render;

@@ -130,8 +130,8 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
 /// The count is never lower than the queue's current one, and is rounded up to an even number. The
 /// reason is that on an odd-numbered receive, the inbox may acknowledge a duplicate and return
 /// without processing the batch's other redelivered messages. If `maxReceiveCount` were odd, those
-/// messages could be skipped on their last receive and move to the DLQ. See "Finished messages are
-/// acknowledged first" in docs/decisions.md.
+/// messages could be skipped on their last receive and move to the DLQ. See `postponed_positions` in
+/// lambda-inbox's `batch/turns.rs`.
 fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
     let visibility_min = mapping
         .queue

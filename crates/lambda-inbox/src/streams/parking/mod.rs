@@ -53,6 +53,14 @@
 //! - If Lambda bisects a batch in the middle of an aggregated Kinesis record, a part is redelivered
 //!   with a different number. With the default key, its `failing` row then remains until an
 //!   operator drops it.
+//!
+//! # Why this rule
+//! A retry limit discards a batch's good records along with the bad one, and cannot distinguish
+//! poison from an outage. Nor can a list of SQLSTATEs, because most bad releases fail outside of
+//! SQL. The evidence is instead the consumer's latest key, which shows whether other records
+//! succeed and costs a healthy batch nothing. Five records may be parked without it, because a
+//! blocked group can only show that the consumer works by overtaking its first record. Storing
+//! every failed record immediately would copy a busy stream into the database.
 
 mod close;
 pub(super) mod crashes;

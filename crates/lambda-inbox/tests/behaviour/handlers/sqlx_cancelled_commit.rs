@@ -5,7 +5,7 @@ use lambda_inbox::sqlx::{self, Connection, PgConnection};
 
 const FIXED: &str = "sqlx no longer loses writes after a cancelled nested commit. Require that release in Cargo.toml. Then \
     remove this file, `is_committing` in tests/hostile, and the warnings about it in docs/guide/rust.md, \
-    docs/proof.md, the rustdoc of Handler and the store's connection/depth.rs";
+    tests/hostile/main.rs, the rustdoc of Handler and the store's connection/depth.rs";
 
 /// sqlx names a savepoint after its depth, and a rollback leaves it in place. A cancelled commit releases the newer
 /// savepoint of that name, and then rolls back to the older one.

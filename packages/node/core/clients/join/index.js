@@ -1,6 +1,10 @@
 'use strict';
 
 // The option `join`: every query that a handler sends through its client runs on the message's connection.
+//
+// It joins at the pool, because every ORM gets its connections there. Joining changes the meaning of a commit, so it is never the default.
+// Messages run one at a time, because Prisma batches several callers' queries in the first caller's context. A query without a context does
+// not join, because a timer's write would roll back with an unrelated message.
 
 const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');

@@ -12,6 +12,9 @@
 // message, on whose behalf a limiter may have run it. If its message committed, each write waits for the current message, and is rejected
 // and lost if a handler that was stopped or failed may have been waiting for it. One gap remains: a failed message's job that a limiter
 // runs in an earlier message's context can write on a new connection, unless the user binds it with `AsyncResource.bind`.
+//
+// We commit before waiting for timers and requests, because they may exist to notify another service of the new rows. We never wait for
+// promises after a success, because `Promise.race` leaves some pending forever.
 
 const { asyncHooks, builtin } = require('../../ground/builtin');
 const { nextTurn, realSleep } = require('../../ground/deadline');

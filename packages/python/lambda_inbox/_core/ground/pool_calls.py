@@ -1,6 +1,9 @@
 """Keeps a stop from costing a psycopg pool a connection. That pool cleans up only after an `Exception`, which a stop is not.
 
-This works on the call stack, so it also covers the pools that the inbox has never seen, such as that of a second Django database."""
+This works on the call stack, so it also covers the pools that the inbox has never seen, such as that of a second Django database.
+
+Wrapping each pool's checkout would miss those, and would break Django backends with a different kind of pool.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Joins SQLAlchemy below its pool, so that its sessions and connections work as they always do."""
+"""Joins SQLAlchemy below its pool, so that its sessions and connections work as they always do.
+
+SQLAlchemy's `create_savepoint` would not do, because closing one session would undo another's commit.
+"""
 
 from __future__ import annotations
 
