@@ -21,6 +21,18 @@ use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
 use lambda_inbox_store::{citus_script, migration_script};
 use std::process::ExitCode;
 
+const HELP: &str = "Commands connect to DATABASE_URL, or use the same variables as your consumer. If this machine cannot reach the database, use --function to run them in the deployed lambda-inbox-operate function, which requires lambda:InvokeFunction. Keep that function at the same version as inboxctl, because an older one may not report a failure. If the tables are too old for this release, only migrate and doctor can use them.
+
+AWS credentials come from the environment, AWS_PROFILE or a role, as in the AWS CLI. A request waits for up to 30 seconds, and an invocation that might have run is never repeated. Three of the CLI's settings need a replacement:
+  mfa_serial    eval \"$(aws configure export-credentials --profile NAME --format env)\"
+                (needs version 2 of the CLI; the credentials are not renewed)
+  ca_bundle     SSL_CERT_FILE, which replaces the system's certificates and AWS_CA_BUNDLE
+  endpoint_url  AWS_ENDPOINT_URL
+
+Requests to AWS follow HTTPS_PROXY and NO_PROXY, or HTTP_PROXY if the endpoint begins with http:. Database connections use no proxy, nor does a local prune that asks Kinesis for its retention.
+
+Exit codes: 0 success, 1 doctor or verify found a problem, 2 invalid arguments, 3 the command failed, 130 Ctrl-C, 141 success, but the output's pipe was closed. A closed pipe never interrupts a change.";
+
 /// Set up, check and operate lambda-inbox consumers.
 #[derive(Debug, Parser)]
 #[command(
@@ -29,13 +41,7 @@ use std::process::ExitCode;
     arg_required_else_help = true,
     max_term_width = 100
 )]
-#[command(
-    after_help = "Commands connect to DATABASE_URL. If this machine cannot reach the database, use --function to run
-them in the deployed lambda-inbox-operate function.
-
-Exit codes: 0 success, 1 doctor or verify found a problem, 2 invalid arguments, 3 the command failed,
-141 success, but the output's pipe was closed"
-)]
+#[command(after_help = HELP)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) common: Common,
@@ -169,7 +175,9 @@ pub(crate) enum Command {
         yes: bool,
     },
     /// Send the pending outbox messages now
-    #[command(after_help = "Example:\n  inboxctl relay --function my-stack-OperateFunction-AbCdEf")]
+    #[command(
+        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count.\n\nExample:\n  inboxctl relay --function my-stack-OperateFunction-AbCdEf"
+    )]
     Relay,
     /// List, retry or skip the messages that the outbox could not send
     #[command(after_help = outbox::HELP)]

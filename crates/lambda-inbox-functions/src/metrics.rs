@@ -1,5 +1,8 @@
 //! The names of all metrics that the functions emit. The metrics are recorded through the `metrics`
 //! 0.24 facade, and written in CloudWatch's embedded metric format.
+//!
+//! If the prune misses a run, an active consumer reports [`PARKED_RECORDS`] and
+//! [`OLDEST_WAITING_RECORD`] under the prune's name, and [`OUTBOX_OLDEST`] if it exceeds 600.
 
 #[cfg(feature = "sqs")]
 use lambda_inbox::outbox::Relayed;

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 pub(crate) const HELP: &str = "Use this only if a message must be processed again: undo its effect, forget the key, and then redrive the message from the DLQ or have the producer send the message again. If a message was processed twice, undo one effect and keep the key, so that further duplicates are skipped.
 
-If the handler publishes messages, first read \"Forget\" in docs/guide/inboxctl.md, or the next consumer may process them twice.
+If the handler publishes messages, first read docs/guide/repairs.md#reprocess-a-message, or the next consumer may process them twice. The results of `once` are kept.
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. Pass --source if the key is not the MessageId.
 

@@ -17,7 +17,7 @@ On Citus, also run the script that --print-citus prints. The migration warns you
 
 The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or run the missing files in crates/lambda-inbox-store/migrations with `psql -1 -f`.
 
-For what each migration locks, see \"Migrate\" in docs/guide/inboxctl.md.
+For the migrations that block other sessions, see docs/upgrading.md#migrations-that-block-other-sessions.
 
 Examples:
   DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate

@@ -58,6 +58,9 @@ pub(crate) const HELP: &str =
     "Without options, lists up to 100 messages that could not be sent, with the reasons. If there \
      are more, parked messages are included before the others.
 
+--skip cannot be undone, and the rest of the message's group is then sent without it, so ask the \
+     receiver's owner first.
+
 Before --resend-to, check the new queue's policy and mapping. Resent messages arrive after those \
      that are already in the new queue. A receiver without an inbox must recognise duplicates by \
      the attribute inbox-id.

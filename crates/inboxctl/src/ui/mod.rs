@@ -47,7 +47,7 @@ pub(crate) struct Ui {
     no_open: bool,
 }
 
-const HELP: &str = "Only this machine can reach the page, and only with the token in its address. Each action is logged on standard error. Pass --queue, --consumer-function and --key once for each consumer.
+const HELP: &str = "Only this machine can reach the page, and only with the token in its address. On a shared machine, pass --no-open, because other users could read the token from the browser's command line. Each action is logged on standard error. Pass --queue, --consumer-function and --key once for each consumer.
 
 Besides the doctor's permissions, you need cloudwatch:GetMetricData, sqs:GetQueueUrl and sqs:GetQueueAttributes, and on the dead-letter queue sqs:ReceiveMessage and sqs:ChangeMessageVisibility. Viewing DLQ messages hides them for a few seconds and raises their receive count, even with --read-only.
 

@@ -1,5 +1,8 @@
 //! Tracing spans that follow OpenTelemetry's messaging conventions: one for the batch, and a child
 //! for each message. The child adds the MessageId and the key to a handler's own log lines.
+//!
+//! The consumer name is in `messaging.consumer.group.name`. If a message does not finish,
+//! `error.type` is its outcome. The error's text only goes to the log, because it may quote a body.
 
 use crate::metrics;
 use crate::record::Record;

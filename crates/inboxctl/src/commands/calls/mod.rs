@@ -17,7 +17,16 @@ An attempt cannot be resolved while it may still be running, which by default is
 
 `done` and `not-done` accept several attempts. If some fail, the others are still resolved, and \
     the exit code is 3. `done --result` also supplies the missing result of a call that is already \
-    done, and with --replace, it overwrites a wrong result.
+    done, and with --replace, it overwrites a wrong result. Such a call is not listed, so take its \
+    attempt from the failure reason. Messages that have already committed are not processed again.
+
+`not-done` makes the next delivery call without running the `check`. For a call that returns \
+    nothing, use `done --result-json null`, or `done --result ''` for Rust's `once`. A result \
+    never appears in the output or the log. Linux limits an argument to 128 KiB, so store a longer \
+    result with \"Record a call\" in scripts/on-call.sql.
+
+status, explain, doctor and redrive also mention unknown calls if their database role may delete \
+    keys. A call is not linked to a message, so explain counts all of them, or those of --consumer.
 
 Examples:
   inboxctl calls

@@ -32,17 +32,23 @@ pub(crate) const HELP: &str = "Start with --dry-run, which groups the messages b
 
 Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
 
-If you cannot reach the database, pass --function. Without an operate function, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute.
+A message is older than it appears if the SQS console redrove it, if it was sent again, or if an earlier redrive warned that it had no room for its send time. A FIFO queue also resets the age when a message moves to the DLQ. If such a message may be older than your keys, check your own tables first.
+
+A message also stays if it came from another queue than --to, if another consumer has processed it, or if an earlier message of its FIFO group stays. If several consumers share the queue, name the one that failed, because messages that it has processed may be deleted.
+
+If you cannot reach the database, pass --function. Without an operate function, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute. If the prune recently ran with a shorter retention, pass that one.
 
 If a --skip value is not a valid MessageId, nothing is moved. If it is valid but matches no message in the DLQ, you get a warning before the confirmation prompt. With --yes, the warning comes after the redrive.
 
-For messages from an outbox, use --key message-id. On a FIFO queue, messages keep their order within each group, unless you leave some out with --skip or --only. But they arrive behind any newer messages in the queue, so after an outage, follow docs/runbooks/fifo-outage.md instead.
+For messages from an outbox, use --key message-id. On a FIFO queue, messages keep their order within each group, unless you leave some out with --skip or --only. But they arrive behind any newer messages in the queue, so after an outage, follow docs/runbooks/redrive.md#recover-a-fifo-queue-in-order instead. Ten messages that you leave at the front of a group hide the rest of it, until you redrive or delete some of them.
 
 SQS allows ten attributes per message. A message that already has ten has no room for its original MessageId, so it stays in the DLQ. --key other redrives it anyway, which is safe only if the consumer's key is not the MessageId.
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked.
 
-The exit code is 3 if SQS refuses a request, or if messages could not be read. Ctrl-C stops after the current batch, and makes the remaining messages visible again.
+Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. A dry run does not test all of these.
+
+It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes.
 
 To confirm that a redriven message was processed, pass its key to `inboxctl explain`. For the MessageIds that --only and --skip take, add --json to the dry run.
 
