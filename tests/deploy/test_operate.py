@@ -4,6 +4,7 @@ The commands come from the page. Only the test itself connects to the database, 
 """
 
 import json
+import re
 import socket
 import subprocess
 import sys
@@ -171,8 +172,8 @@ class Operate(Case):
         self.assertRegex(engineer.run(marked("search-log")), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
         if can_explain:
             explained = engineer.run(marked("explain"), {"order-7": key})
-            self.assertIn(f"The inbox has no key {key}.", explained)
-            self.assertIn(f"the message {message_id} mentions it", explained)
+            self.assertIn("accounts_are_frozen", explained)
+            self.assertIn(f"with the MessageId {message_id}", explained)
 
         engineer.run(marked("pause"))
         self.wait_for(consumer, "The pause", lambda: engineer.run(marked("mapping-state")) == "Disabled\n")
@@ -223,12 +224,12 @@ class Operate(Case):
 
     def the_prunes_schedule_is_checked(self, engineer: Engineer):
         self.assertIn('"finished": true', engineer.run(marked("prune-invoke")))
-        rule, _, state = engineer.run(marked("prune-describe-rule")).partition("\t")
-        self.assertEqual(state, "rate(1 hour)\tENABLED\n")
+        # The function may also have a rule for the relay.
+        (rule,) = re.findall(r"(\S+)\trate\(1 hour\)\tENABLED", engineer.run(marked("prune-describe-rule")))
         aws("events").disable_rule(Name=rule)
-        self.assertIn("DISABLED", engineer.run(marked("prune-describe-rule")))
+        self.assertIn("rate(1 hour)\tDISABLED", engineer.run(marked("prune-describe-rule")))
         engineer.run(marked("prune-enable-rule"), {"RULE": rule})
-        self.assertIn("ENABLED", engineer.run(marked("prune-describe-rule")))
+        self.assertIn("rate(1 hour)\tENABLED", engineer.run(marked("prune-describe-rule")))
 
     def generate(self, language: str, source: str = "sqs") -> Project:
         project = Project(language, "git", self.addCleanup)
