@@ -46,7 +46,7 @@ SQS allows ten attributes per message. A message that already has ten has no roo
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked.
 
-Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. A dry run does not test all of these.
+Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. With customer managed keys, you need kms:Decrypt on the DLQ's key, and kms:GenerateDataKey and kms:Decrypt on the queue's. A dry run does not test all of these.
 
 It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes.
 
