@@ -8,7 +8,7 @@ use wiremock::matchers::{header, path_regex};
 use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
 /// A DLQ that returns the messages `m-0`, `m-1` and so on once, and reports `count` messages.
-async fn dlq(readable: usize, count: usize) -> MockServer {
+pub(crate) async fn dlq(readable: usize, count: usize) -> MockServer {
     let sqs = sqs(&count.to_string(), "0").await;
     let next = AtomicUsize::new(0);
     let page = move |_: &Request| {
@@ -63,7 +63,7 @@ async fn ten_thousand_messages_fit_on_one_screen() {
         "  6000 failed: HTTP 503 for … after … ms
        scopes: tenant-a (300), tenant-b (300), tenant-c (300), tenant-d (300), tenant-e (300) and 15 more
        from 2027-01-04 10:00:00Z to 2027-01-04 11:39:59Z
-       example: order-0 (MessageId m-0)
+       example: order-0 (MessageId m-0): HTTP 503 for tenant-a after 0 ms
   2899 failed: no stock\\u{1b}[2K\n",
         "98 failed for other reasons",
         "2 already processed",
@@ -81,6 +81,43 @@ async fn ten_thousand_messages_fit_on_one_screen() {
 }
 
 #[tokio::test]
+async fn a_reason_lists_a_few_values_and_a_complete_error_but_not_the_default_scope() {
+    let mut world = World::migrated().await;
+    let error = "format('depot %s said %s', n, (ARRAY[429, 500])[n % 2 + 1])";
+    fail(&mut world, "0, 5", "now()", error).await;
+    world
+        .sql("UPDATE lambda_inbox.inbox_failure SET source = 'sqs', message_id = transport_message_id")
+        .await;
+    let sqs = dlq(6, 6).await;
+    let ended = with_aws(&sqs, Some(&world), &line(&sqs, "orders", "--dry-run"));
+    assert!(!ended.log.contains("sent="), "{}", ended.log);
+    let text = ended.good();
+    assert!(
+        text.contains("6 failed: depot … said {429|500}\n"),
+        "{text}"
+    );
+    assert!(text.contains("example: m-0: depot 0 said 429\n"), "{text}");
+    assert!(
+        !text.contains("scopes") && !text.contains("at least"),
+        "{text}"
+    );
+
+    let sqs = dlq(6, 6).await;
+    let line = line(&sqs, "orders", "--dry-run --json");
+    let cause = with_aws(&sqs, Some(&world), &line).json()["causes"][0].take();
+    assert_eq!(cause["reason"], "depot … said {429|500}");
+    assert_eq!(cause["example_error"], "depot 0 said 429");
+}
+
+#[tokio::test]
+async fn the_counts_are_lower_bounds_if_a_fifo_queue_hides_messages() {
+    let sqs = dlq(3, 8).await;
+    let line = line(&sqs, "orders.fifo", "--dry-run --key other --keys-kept 28d");
+    let text = with_aws(&sqs, None, &line).good();
+    assert!(text.contains("at least 3 would be redriven"), "{text}");
+}
+
+#[tokio::test]
 async fn the_json_counts_every_message_once_including_those_that_a_fifo_queue_hides() {
     let mut world = World::migrated().await;
     fail(&mut world, "0, 1", "'2027-01-04 10:00Z'", "'no stock'").await;
@@ -95,7 +132,7 @@ async fn the_json_counts_every_message_once_including_those_that_a_fifo_queue_hi
     let expected = json!({
         "kind": "failed", "reason": "no stock", "count": 2, "scopes": { "tenant-a": 1, "tenant-b": 1 },
         "first_at": "2027-01-04T10:00:00.000Z", "last_at": "2027-01-04T10:00:00.000Z",
-        "example_key": "order-0", "message_ids": ["m-0", "m-1"],
+        "example_key": "order-0", "example_error": "no stock", "message_ids": ["m-0", "m-1"],
     });
     assert_eq!(causes[0], expected);
     let summary = |cause: &Value| json!([cause["kind"], cause["count"]]);

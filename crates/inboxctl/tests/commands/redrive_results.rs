@@ -186,6 +186,42 @@ async fn ctrl_c_makes_the_messages_visible_again() {
     assert_eq!(released[0]["VisibilityTimeout"], 0);
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn ctrl_c_stops_a_redrive_within_its_batch() {
+    use std::process::{Command, Stdio};
+    let sqs = crate::dry_run::dlq(200, 200).await;
+    // Slow sends keep the batch running until the signal has arrived.
+    let sent = ResponseTemplate::new(200).set_body_json(json!({ "Successful": [{ "Id": "0" }] }));
+    Mock::given(header("x-amz-target", "AmazonSQS.SendMessageBatch"))
+        .respond_with(sent.set_delay(std::time::Duration::from_secs(2)))
+        .with_priority(1)
+        .mount(&sqs)
+        .await;
+    let child = Command::new(env!("CARGO_BIN_EXE_inboxctl"))
+        .args(line("dead", &format!("{QUEUES}/mail"), "--yes").split(' '))
+        .env_clear()
+        .envs(variables(&sqs.uri()))
+        .stdout(Stdio::piped())
+        .spawn();
+    let mut child = child.unwrap();
+    while entries(&sqs, "SendMessageBatch").await.is_empty() {
+        assert_eq!(child.try_wait().unwrap(), None);
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    let kill = format!("kill -INT {}", child.id());
+    Command::new("sh").args(["-c", &kill]).status().unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(130));
+    let sent = entries(&sqs, "SendMessageBatch").await.len();
+    assert!(sent < 200, "{sent}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["sent"], sent);
+    assert_eq!(entries(&sqs, "DeleteMessageBatch").await.len(), sent);
+    let releases = entries(&sqs, "ChangeMessageVisibilityBatch").await;
+    assert_eq!(releases.len(), (200 - sent).div_ceil(10));
+}
+
 #[test]
 fn a_redrive_in_a_function_says_that_it_ignores_the_dynamodb_table() {
     let line = "redrive --from a --to b --consumer shop --function f";

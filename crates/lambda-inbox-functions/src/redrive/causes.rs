@@ -6,7 +6,10 @@ use aws_sdk_sqs::types::Message;
 use lambda_inbox_store::inspect::LastFailure;
 use serde::Serialize;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A reason lists up to this many values of a word that differs between its errors.
+const VALUES_MAX: usize = 5;
 
 /// What is known about a group of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -27,7 +30,8 @@ pub enum CauseKind {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Cause {
     pub kind: CauseKind,
-    /// The error, in which `…` replaces the words that differ, or else a description of `kind`.
+    /// The error, or else a description of `kind`. A word that differs between the errors is shown
+    /// as `{401|503}`, or as `…` if it has many values.
     pub reason: String,
     pub count: u64,
     /// The number of messages in each key scope.
@@ -37,7 +41,12 @@ pub struct Cause {
     pub last_at: Option<String>,
     /// The key of the first message in `message_ids`.
     pub example_key: Option<String>,
+    /// The complete error of that message.
+    pub example_error: Option<String>,
     pub message_ids: Vec<String>,
+    /// The values of each word of the error, of which at most `VALUES_MAX + 1` are kept.
+    #[serde(skip)]
+    values: Vec<BTreeSet<String>>,
 }
 
 /// The causes so far, by their kind and the pattern of their error.
@@ -66,6 +75,7 @@ impl Causes {
         let Some(failure) = failure else { return };
         if cause.count == 1 {
             cause.example_key.clone_from(&failure.message_id);
+            cause.example_error = Some(failure.error.clone());
         }
         if let Some(scope) = &failure.source {
             *cause.scopes.entry(scope.clone()).or_default() += 1;
@@ -82,6 +92,9 @@ impl Causes {
             self.of_kind(CauseKind::Unread).count = unread;
         }
         let mut causes = Vec::from_iter(self.0.into_values());
+        for cause in &mut causes {
+            cause.reason.extend(cause.values.drain(..).map(show_values));
+        }
         causes.sort_by_key(|cause| (cause.kind, Reverse(cause.count)));
         causes
     }
@@ -110,13 +123,14 @@ impl Causes {
         });
         let entry = self.0.entry((CauseKind::Failed, pattern.collect()));
         let cause = entry.or_insert_with(|| Cause {
-            reason: failure.error.clone(),
+            values: vec![BTreeSet::new(); words(&failure.error).count()],
             ..Cause::default()
         });
-        let pairs = words(&cause.reason).zip(words(&failure.error));
-        cause.reason = pairs
-            .map(|(old, new)| if old == new { old } else { "…" })
-            .collect();
+        for (values, word) in cause.values.iter_mut().zip(words(&failure.error)) {
+            if values.len() <= VALUES_MAX {
+                values.insert(word.to_owned());
+            }
+        }
         cause
     }
 }
@@ -125,7 +139,7 @@ impl CauseKind {
     fn description(self) -> &'static str {
         match self {
             Self::Failed => "failed",
-            Self::Processed => "already processed, so they are deleted, or the consumer skips them",
+            Self::Processed => "already processed",
             Self::NoRecordedFailure => {
                 "no recorded failure: the failure log is disabled (set LAMBDA_INBOX_FAILURE_LOG=on in the \
                  consumer), the function crashed, timed out, was throttled or could not reach the database, \
@@ -140,6 +154,14 @@ impl CauseKind {
                  are deleted"
             }
         }
+    }
+}
+
+fn show_values(values: BTreeSet<String>) -> String {
+    match values.len() {
+        1 => String::from_iter(values),
+        ..=VALUES_MAX => format!("{{{}}}", Vec::from_iter(values).join("|")),
+        _ => "…".to_owned(),
     }
 }
 

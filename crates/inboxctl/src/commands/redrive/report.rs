@@ -10,6 +10,9 @@ const ERRORS_MAX: usize = 4;
 const NAMES_MAX: usize = 3;
 const SCOPES_MAX: usize = 5;
 
+/// The scope of the default key, which says nothing about who is affected.
+const DEFAULT_SCOPE: &str = "sqs";
+
 /// Returns whether a request failed, or messages that the command selects may have been missed.
 pub(super) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
     if report.error.is_some() || command.dry_run {
@@ -46,11 +49,17 @@ pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
             "were deleted, because they were already processed",
         ),
     };
-    println!("{:>6} {sent_label}", report.sent);
+    // The real run also reaches the messages that a dry run could not read.
+    let is_partial = report.dry_run && (report.unseen > 0 || !report.finished);
+    let print_count = |count: u64, label: &str| match is_partial {
+        true => println!("at least {count} {label}"),
+        false => println!("{count:>6} {label}"),
+    };
+    print_count(report.sent, sent_label);
     if can_read_keys {
-        println!("{:>6} {deleted_label}", report.booked);
+        print_count(report.booked, deleted_label);
     }
-    println!("{:>6} stay in the dead-letter queue", report.left);
+    print_count(report.left, "stay in the dead-letter queue");
     print_reasons_to_stay(&report.reasons);
     if report.unseen > 0 && !report.finished {
         println!(
@@ -105,7 +114,7 @@ fn print_cause(cause: &Cause) {
         cause.count,
         escape_for_terminal(&cause.reason)
     );
-    if !cause.scopes.is_empty() {
+    if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
         let mut scopes = Vec::from_iter(&cause.scopes);
         scopes.sort_by_key(|(_, count)| Reverse(**count));
         let scopes = scopes
@@ -123,12 +132,16 @@ fn print_cause(cause: &Cause) {
             format_time(last)
         ));
     }
-    match (&cause.example_key, cause.message_ids.first()) {
-        (Some(key), Some(id)) if key != id => {
-            print_detail(&format!("example: {key} (MessageId {id})"))
+    let example = match (&cause.example_key, cause.message_ids.first()) {
+        (Some(key), Some(id)) if key != id => format!("example: {key} (MessageId {id})"),
+        (_, Some(id)) => format!("example: {id}"),
+        (_, None) => return,
+    };
+    match &cause.example_error {
+        Some(error) if cause.kind == CauseKind::Failed && *error != cause.reason => {
+            print_detail(&format!("{example}: {error}"));
         }
-        (_, Some(id)) => print_detail(&format!("example: {id}")),
-        (_, None) => {}
+        _ => print_detail(&example),
     }
 }
 
