@@ -107,6 +107,22 @@ test("the function keeps its own settings, and the flag is not declared if anoth
   assert.deepEqual(synthesise(inbox).of(payments).Properties.Environment.Variables, { LAMBDA_INBOX_FAILURE_LOG: 'off' });
 });
 
+test("a mapping without the flag counts wherever the app has it, unless it is another function's", () => {
+  for (const [targetOf, expected] of [
+    [(payments) => payments, undefined],
+    [(payments) => payments.addAlias('live'), undefined],
+    [(payments) => lambda.Function.fromFunctionName(payments.stack, 'Imported', 'payments'), undefined],
+    [(payments) => newFunction(payments.stack), 'on'],
+    [(payments) => newFunction(payments.stack).addAlias('live'), 'on'],
+  ]) {
+    const stack = newStack();
+    const payments = newFunction(stack, { functionName: 'payments' });
+    const inbox = consume(stack, { function: payments });
+    new lambda.EventSourceMapping(otherStack(stack, 'Refunds'), 'Mapping', { target: targetOf(payments), eventSourceArn: arn('sqs', 'refunds') });
+    assert.equal(synthesise(inbox).of(payments).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, expected, `${targetOf}`);
+  }
+});
+
 test('the function, the stream and the database may each be in another stack', () => {
   const stack = newStack();
   const [data, code] = [otherStack(stack, 'Data'), otherStack(stack, 'Code')];
@@ -542,6 +558,19 @@ test("each script is in its own function's code, which gets the values of tokens
   assert.deepEqual(found, ['SELECT 1', 'SELECT 2', `SELECT 'shop', "\${a}", 7, 'shop'`]);
   assert.equal(new Set(inboxes.map(({ tables }) => of(tables).Properties.Build)).size, 3);
   assert.deepEqual(of(inboxes[2].tables).Properties.SqlValues[0], { Ref: 'AWS::StackName' });
+});
+
+test('a script with a secret is refused', () => {
+  for (const secretOf of [
+    (stack) => new secrets.Secret(otherStack(stack, 'Logins'), 'Reports').secretValue.unsafeUnwrap(),
+    () => cdk.SecretValue.ssmSecure('reports').unsafeUnwrap(),
+    () => '{{resolve:secretsmanager:reports}}',
+    (stack) => new cdk.CfnParameter(stack, 'Password', { noEcho: true }).valueAsString,
+  ]) {
+    const stack = newStack();
+    const inbox = consume(stack, { sql: `CREATE ROLE reports PASSWORD '${secretOf(stack)}'` });
+    assert.throws(() => synthesise(inbox), /sql contains a secret/, `${secretOf}`);
+  }
 });
 
 test('a FIFO queue gets batches of one, and the alarms need a topic or an explicit choice', () => {

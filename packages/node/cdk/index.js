@@ -18,7 +18,7 @@ const { addPoisonRetry } = require('./poison-retry');
 const { propertyOf, resourceOf, unqualified } = require('./resource');
 const { retentionOf, show } = require('./retention');
 const { addConsumerRights, arnOf, grantSecret, grantSending } = require('./rights');
-const { scriptOf } = require('./script');
+const { refuseSecrets, scriptOf } = require('./script');
 const { sourceOf } = require('./source');
 const { enable } = require('./variables');
 
@@ -59,6 +59,7 @@ class InboxConsumer extends Construct {
     this.#secret = database.secret;
     const retention = retentionOf(source, props);
     const { publishTo = [] } = props;
+    refuseSecrets(this, props.sql);
     const script = scriptOf(props);
     const asset = codeAsset(script.options);
     const destinations = { LAMBDA_INBOX_PUBLISH_TO: publishTo.map(arnOf).join(',') };

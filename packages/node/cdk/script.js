@@ -2,7 +2,7 @@
 
 // Passes the prop sql to the migrate function, without letting that function run a script that someone else sends.
 
-const { Token } = require('aws-cdk-lib');
+const { CfnParameter, Stack, Token } = require('aws-cdk-lib');
 
 /** How CDK encodes a string token, and a number token, in a string. */
 const TOKEN = /(\$\{Token\[[^\]]+\]\}|-1\.\d{10,16}e\+289)/;
@@ -29,4 +29,21 @@ function scriptOf({ sql, sqlFromEvent = false }) {
   return { options: `{ sql: [${parts.join(', ')}].join('') }`, variables, properties: { SqlValues: Object.values(variables) } };
 }
 
-module.exports = { scriptOf };
+/**
+ * Refuses a script with a secret, which anyone who may read the function's configuration would see. A token's value is final only at synthesis.
+ * @type {(scope: import('constructs').Construct, sql: string | undefined) => void}
+ */
+function refuseSecrets(scope, sql = '') {
+  const stack = Stack.of(scope);
+  const textOf = (/** @type {unknown} */ value) => JSON.stringify(stack.resolve(value));
+  const validate = () => {
+    const parameters = stack.node.findAll().filter((it) => it instanceof CfnParameter);
+    const hidden = parameters.filter((it) => it.noEcho && it.stack === stack);
+    const secrets = ['{{resolve:secretsmanager', '{{resolve:ssm-secure', ...hidden.map((it) => textOf(it.value))];
+    if (!secrets.some((it) => textOf(sql).includes(it))) return [];
+    return ['sql contains a secret, which would be stored as plain text: remove it, and set passwords outside the deployment'];
+  };
+  scope.node.addValidation({ validate });
+}
+
+module.exports = { refuseSecrets, scriptOf };

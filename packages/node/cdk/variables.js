@@ -3,7 +3,7 @@
 // Sets the environment variables of the consumer that follow from what the construct deploys.
 
 const { Aspects } = require('aws-cdk-lib');
-const { CfnEventSourceMapping } = require('aws-cdk-lib/aws-lambda');
+const { CfnEventSourceMapping, FunctionBase } = require('aws-cdk-lib/aws-lambda');
 const { resourceOf, unqualified, variablesOf } = require('./resource');
 
 /** @import { IFunction } from 'aws-cdk-lib/aws-lambda' */
@@ -29,9 +29,20 @@ function enable(target, name, applies = () => true) {
  * @param {IFunction} target
  */
 function declareBatchItemFailures(target) {
-  const mappings = () =>
-    [target, unqualified(target)].flatMap((it) => it.node.findAll()).filter((it) => it instanceof CfnEventSourceMapping);
-  enable(target, REPORTS_FAILURES, () => mappings().every((it) => it.functionResponseTypes || it.startingPosition || it.queues));
+  enable(target, REPORTS_FAILURES, () => mappingsOf(target).every((it) => it.functionResponseTypes || it.startingPosition || it.queues));
+}
+
+/**
+ * The app's mappings that may invoke the function. There are many ways to name it, so this excludes only those of the app's other functions.
+ * @type {(target: IFunction) => CfnEventSourceMapping[]}
+ */
+function mappingsOf(target) {
+  const constructs = target.node.root.node.findAll();
+  const otherNames = constructs
+    .filter((it) => it instanceof FunctionBase)
+    .filter((it) => unqualified(it) !== unqualified(target) && resourceOf(unqualified(it)))
+    .flatMap((it) => [it.functionName, it.functionArn]);
+  return constructs.filter((it) => it instanceof CfnEventSourceMapping).filter((it) => !otherNames.includes(String(it.functionName)));
 }
 
 /** @type {import('./checks.js').Rule} */
