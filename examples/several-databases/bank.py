@@ -9,6 +9,7 @@ from typing import Any
 import boto3
 import psycopg
 from lambda_inbox import InboxMessage, JsonPointer, create_inbox
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from pydantic import BaseModel, PositiveInt
 
 sqs = boto3.client("sqs")
@@ -23,6 +24,8 @@ class Payment(BaseModel):
 
 def function_for(url: str) -> Callable[[Any, Any], dict[str, Any]]:
     key = JsonPointer("/id", scope_at="/tenant")
+    # The server's certificate is verified, unless the URL has another sslmode.
+    url = make_conninfo(url, sslmode=conninfo_to_dict(url).get("sslmode", "verify-full"))
     # Without prepared statements, the connection also works behind a pooler.
     inbox = create_inbox("bank", lambda: psycopg.connect(url, prepare_threshold=None), key=key, schema=Payment, sqs=sqs)
 

@@ -9,7 +9,8 @@ const Payment = z.object({ id: z.string(), tenant: z.string(), amount: z.int().p
 const sqs = new SQSClient();
 
 export function functionFor(url: string) {
-  const pool = new Pool({ connectionString: url, idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+  // The server's certificate is verified, unless the URL has another sslmode.
+  const pool = new Pool({ connectionString: url, ssl: true, idleTimeoutMillis: 300_000, allowExitOnIdle: true });
   const inbox = createInbox('bank', pool, { key: { pointer: '/id', scopeAt: '/tenant' }, schema: Payment, sqs });
 
   return inbox.handler(async ({ body: { id, tenant, amount, to } }, tx) => {

@@ -32,9 +32,9 @@ class SeveralDatabases(unittest.TestCase):
         self.assertEqual(ran.returncode, 0, ran.stderr)
         return ran.stdout
 
-    def router(self, program, queue, **tenants):
+    def router(self, program, queue, query="?sslmode=disable", **tenants):
         """Returns a function that delivers records, and checks which of them go back."""
-        databases = {"east": self.east.url, "west": self.west.url, "gone": f"{self.west.url}_gone"}
+        databases = {"east": self.east.url + query, "west": self.west.url + query, "gone": f"{self.west.url}_gone{query}"}
         variables = {"DATABASES": json.dumps(databases), "TENANTS": json.dumps(tenants), "PAYMENTS_QUEUE": queue.arn}
         variables |= {"NODE_PATH": MODULES, "PYTHONPATH": f"{ROOT / 'packages/python'}:{EXAMPLE}"}
         with (self.folder / "log").open("a") as log:
@@ -54,6 +54,9 @@ class SeveralDatabases(unittest.TestCase):
         for database, rows in (self.east, "('ann', 100), ('bob', 0)"), (self.west, "('cy', 0)"):
             database.connection.execute(f"TRUNCATE tenant_account, lambda_inbox.inbox; INSERT INTO tenant_account VALUES {rows}")
         queue = emulator.Queue()
+        # This server has no trusted certificate, so a plain URL is refused.
+        refused = message(id="0", tenant="bob", amount=9)
+        self.router(program, queue, query="", bob="east")(refused, back=[refused])
         deliver = self.router(program, queue, ann="east", bob="east", cy="west", di="gone")
         good = [message(id="1", tenant="ann", amount=30, to="cy"), message(id="1", tenant="cy", amount=5), message(id="1", tenant="bob", amount=1)]
         bad = [*(message(id="2", tenant=it, amount=500, to="cy") for it in ("di", "nobody", "ann")), record("{"), record("null")]

@@ -1,12 +1,13 @@
 //! Creates the tables in the database at `DATABASE_URL`, for local development.
 
-use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::tables::{Schema, migrate};
+use lambda_inbox::{Connector, sqlx};
+use tokio::time::{Duration, Instant};
 
 #[tokio::main]
 async fn main() -> Result<(), lambda_runtime::Error> {
-    let url = std::env::var("DATABASE_URL").map_err(|_| "DATABASE_URL is not set")?;
-    let mut connection = PgConnection::connect(&url).await?;
+    let until = Instant::now() + Duration::from_secs(10);
+    let mut connection = Connector::from_env()?.connect(until).await?;
     migrate(&mut connection, &Schema::default()).await?;
     sqlx::raw_sql(include_str!("../../schema.sql"))
         .execute(&mut connection)

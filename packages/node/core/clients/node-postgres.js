@@ -74,8 +74,8 @@ async function lendToHandler(fence, loan) {
 function prepare(pool) {
   if (typeof pool.totalCount !== 'number') {
     throw new TypeError(
-      'createInbox needs a pool, because it must close the connection of a handler that hangs: use new Pool({ connectionString }) ' +
-        'instead of new Client(...)',
+      'createInbox needs a pool, because it must close the connection of a handler that hangs: use new Pool(databaseConfig()), ' +
+        'with databaseConfig from lambda-inbox/connect, instead of new Client(...)',
     );
   }
   ignorePoolErrors(pool);
