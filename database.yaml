@@ -3,6 +3,18 @@
 # If you already have a database, you do not need this stack. To deploy or delete it, see lambda-inbox's docs/guide/first-deployment.md.
 # An account on AWS's free plan needs DatabaseClass=db.t3.micro, DatabaseBackupDays=1 and DatabaseMultiAz=false.
 #
+# The database is named inbox. Pass this stack's outputs to a generated project:
+#
+#   Output            SAM parameter       cdk.json          Terraform's database
+#   DatabaseHost      DatabaseHost        host              host
+#   OwnerSecretArn    DatabaseSecretArn   secretArn         secret_arn
+#   SubnetIds         SubnetIds                             subnet_ids
+#   VpcId                                 vpcId
+#   SecurityGroupId   SecurityGroupIds    securityGroupId   security_group_ids
+#
+# Generated projects log in with a secret, so they cannot use OwnerLogin=iam, DatabaseProxy=true, or Aurora's express configuration, which
+# has no password. To reach SNS without InternetAccess, copy the ConsumerSqsEndpoint resource and replace sqs with sns.
+#
 # If deletion fails because the VPC is in use, try again in 30 minutes. Lambda takes a while to release its network interfaces.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: A private RDS for PostgreSQL database and its VPC, for use with lambda-inbox

@@ -1,4 +1,4 @@
-# A Lambda consumer with its inbox in Postgres. Deploy it with `make deploy`; see docs/reference/deployment.md. The database is your own,
+# A Lambda consumer with its inbox in Postgres. Deploy it with `make deploy`, as described below. The database is your own,
 # or comes from database.yaml. For your own project, `init --tool sam` generates a much shorter template.
 #
 # With the default SourceQueue, the stack is a plain SQS consumer. Search for "Resources:" to find these, in this order:
@@ -15,6 +15,73 @@
 #
 # Keys are kept for 28 days. For 60, set KeyRetentionDays=60. For 14, set KeyRetentionDays=14 and DeadLetterRetentionDays=10, which
 # deletes DLQ messages that are older than 10 days.
+#
+# Deploying
+# You need Rust, Cargo Lambda (1.9.2 or later for arm64), the SAM CLI, the AWS CLI and a paid AWS account. `make deploy` builds the
+# functions first, and shows the monthly cost before it creates the database. ARGS has this file's parameters, and DATABASE has those of
+# database.yaml. Deploy later changes with `sam build && sam deploy`, without --guided.
+#
+#   DATABASE="SqsEndpoint=true" make deploy ARGS="AlarmTopicArn=arn:aws:sns:..."
+#   aws sqs send-message --queue-url QUEUE_URL --message-body '{"payment_id":"p-1","from":"till","to":"shop-1","amount":100}'
+#
+# Your own consumer
+# Replace the Binary and CodeUri of payments and payments-migrate. Your crate needs the aws feature, and panic = "unwind" in its release
+# profile. Copy payments-migrate from examples/payments, and make it create your tables and grant lambda_inbox_consumer access to them. If
+# another tool creates your tables, set Binary: lambda-inbox-migrate and keep its CodeUri. For Node and Python, see examples/deployments.md.
+# A second consumer on the same database needs its own schema:
+#
+#   STACK=invoices DATABASE_STACK=lambda-inbox-database make deploy ARGS="InboxSchema=invoices AlarmTopicArn=..."
+#
+# An existing database
+# Replace payments-migrate first, because it would create the example's tables, and enable IAM authentication on the database. Then run
+# these commands instead of `make deploy`. For a database outside RDS, pass only DatabaseUrl, AlarmTopicArn and ReachesSqs=true.
+#
+#   sam build && scripts/package --check .aws-sam/build
+#   sam deploy --parameter-overrides Database=HOST:5432/shop OwnerSecretArn=... SubnetIds=... SecurityGroupId=... AlarmTopicArn=...
+#
+# Another source
+# Before you switch to an existing queue, drain the old one, and stop any other consumer. The stack cannot monitor a queue in another
+# account, or the backlog and DLQ of Amazon MQ, so create those alarms yourself. SourceQueue also accepts these, with options in this order:
+#
+#   Kinesis     STREAM_ARN,retention=7d[,from=SECONDS]
+#   DynamoDB    STREAM_ARN
+#   MSK         CLUSTER_ARN,topic=NAME,retention=14d[,group=NAME][,secret=ARN[,login=..]]
+#   Kafka       HOST:PORT[,..],topic=NAME,retention=14d[,group=NAME][,secret=ARN[,login=..]][,network=SUBNET,SUBNET,SECURITY_GROUP]
+#   Amazon MQ   BROKER_ARN,queue=NAME,retention=14d,secret=ARN[,vhost=NAME]
+#
+# - retention is how long the source can redeliver a record. With retention=ask, the prune reads it from Kinesis, which it must be able to
+#   reach. Give a Kinesis stream a week, because a record that expires before it is processed is lost.
+# - from is the time at which the mapping starts, in Unix seconds. group is the Kafka consumer group, STACK-TOPIC by default, which only one
+#   mapping can use. To replace a consumer, pass the time at which it finished or its group, and keep that option in later deployments.
+# - secret makes Lambda log in with SCRAM-512 on Kafka. Without it, MSK uses IAM. login selects CLIENT_CERTIFICATE_TLS_AUTH instead, or on
+#   self-managed Kafka BASIC_AUTH or SASL_SCRAM_256_AUTH. network is where Lambda reaches private brokers from.
+# - A final keys option, as in standard,keys=100d, overrides KeyRetentionDays. If it is the longer of the two, keep it whenever you change
+#   SourceQueue, or the next prune deletes the older keys.
+# - The rules cannot check these options. If keys are kept for less than the source's retention, the stack deploys but every prune fails, so
+#   first run `inboxctl doctor template.yaml --parameter SourceQueue=...`, and fix the parameter rather than the variable.
+#
+# Changing the mapping
+# To replace a broker's mapping, deploy with SourceQueue=standard ProvisionedPollers=0 (and your keys option), then deploy the new settings,
+# and delete the two queues that the first step created. We assume that CloudFormation does not disable provisioned mode. To disable it for
+# SQS, run this command, and then deploy with ProvisionedPollers=0 BatchSize=0:
+#
+#   aws lambda update-event-source-mapping --uuid MAPPING_ID --provisioned-poller-config '{}' \
+#     --batch-size 10 --maximum-batching-window-in-seconds 0
+#
+# A restore, or a deleted stack
+# scripts/restore restores the database and points the consumer to it, without a proxy. Resume the consumer only if its `use` command
+# succeeds. To recreate a deleted stack, pass the output of `scripts/deleted-stack STACK` as --parameter-overrides to both the build and
+# `sam deploy`, and append DatabaseUrl if you use it. After either, stop using `make deploy`, which may choose another database or schema.
+#
+# Deletion
+# `sam delete` removes the consumer, and retains its tables, its queues and the migration's log. Messages left in the queues eventually
+# expire. To delete the database and keep a final snapshot, run:
+#
+#   id=$(aws cloudformation describe-stack-resource --stack-name lambda-inbox-database --logical-resource-id Database \
+#     --query StackResourceDetail.PhysicalResourceId --output text)
+#   aws rds modify-db-instance --db-instance-identifier "$id" --no-deletion-protection
+#   aws cloudformation update-termination-protection --no-enable-termination-protection --stack-name lambda-inbox-database
+#   sam delete --stack-name lambda-inbox-database
 #
 # If you edit this file:
 # - Never rename a logical ID, because CloudFormation would create a second queue or mapping.
@@ -45,7 +112,7 @@ Metadata:
 
 Parameters:
   # A queue in another account must be in this Region, and its policy must allow ConsumerRole. Other sources take options
-  # after their address, such as ",retention=7d". See "Another source" in docs/reference/deployment.md.
+  # after their address, such as ",retention=7d". See "Another source" above.
   SourceQueue:
     Type: String
     Default: standard
@@ -64,10 +131,10 @@ Parameters:
       )(,keys=[1-9][0-9]*d)?)$"
     Description: >-
       Enter standard or fifo to create a queue. To use an existing queue, enter its ARN and the ARN of its dead-letter queue, separated
-      by a comma. For Kinesis, DynamoDB, Kafka and Amazon MQ, see docs/reference/deployment.md, "Another source".
+      by a comma. For Kinesis, DynamoDB, Kafka and Amazon MQ, see "Another source" in the header of template.yaml.
     ConstraintDescription: >-
       must be standard, fifo, or the ARNs of one or two queues, separated by a comma without a space; or another source with its options
-      in the order shown in docs/reference/deployment.md, "Another source", such as STREAM_ARN,retention=7d or
+      in the order shown under "Another source" in the header of template.yaml, such as STREAM_ARN,retention=7d or
       CLUSTER_ARN,topic=payments,retention=14d; self-managed Kafka also needs secret or network
   FunctionTimeout:
     Type: String
@@ -108,7 +175,7 @@ Parameters:
       The maximum number of pollers in Lambda's provisioned mode, or 0 for the default mode. MaximumConcurrency does not apply in
       provisioned mode. For SQS, each poller runs up to ten invocations, and you always pay for at least two pollers. For Kafka, the
       maximum is 2000, each poller runs up to five invocations, and you always pay for at least one event poller unit. To disable
-      provisioned mode later, see docs/reference/deployment.md.
+      provisioned mode later, see "Changing the mapping" in the header of template.yaml.
     ConstraintDescription: must be 0, or from 2 to 10000; for Kafka, 2000 at most
   Architecture:
     Type: String
@@ -275,6 +342,8 @@ Rules:
       - Assert: !Or [!Equals [!Ref Database, ""], !Equals [!Ref DatabaseUrl, ""]]
         AssertDescription: Database and DatabaseUrl are both set. Leave one of them empty.
   # In any other Region, the functions could not verify the database's certificate. AWS::Region in a rule is only tested with cfn-lint.
+  # To add a Region, append its certificates to crates/lambda-inbox-connect/certs/rds-ca-bundle.pem, each under a title line like the
+  # existing ones, and list it here and in database.yaml.
   KnownRegion:
     RuleCondition: !Not [!Equals [!Ref Database, ""]]
     Assertions:

@@ -1,4 +1,17 @@
-# Deploys what a consumer needs around its function. See docs/guide/deploy-with-terraform.md.
+# Deploys what a consumer needs around its function. See docs/guide/deploying.md#with-terraform.
+#
+# The migration runs again whenever its zip, sql, environment or the database changes. If it fails, the next apply retries it. After
+# you restore a database at the same address, run `terraform apply -replace='module.inbox.aws_lambda_invocation.migrate[0]'`.
+#
+# A destroy leaves your source, the tables and the keys in place, so a later apply processes nothing twice, but messages left in the
+# source eventually expire. These resources can make a destroy fail:
+# - A stream's bucket of discarded records, until you empty it.
+# - The DynamoDB key table, whose deletion protection also blocks a change of name. To keep the table and continue, run `terraform
+#   state rm module.inbox.aws_dynamodb_table.keys`. To use it again, pass it as key_table.
+# - Leftover network interfaces, because Terraform deletes a function's role before Lambda has used it to delete them. Wait 30
+#   minutes, list them with this command, and delete each with `aws ec2 delete-network-interface --network-interface-id ID`:
+#     aws ec2 describe-network-interfaces --query 'NetworkInterfaces[].[NetworkInterfaceId, Description]' --output text \
+#       --filters Name=group-id,Values=SECURITY_GROUP Name=status,Values=available 'Name=description,Values=AWS Lambda VPC ENI*'
 #
 # An ARN may be unknown until the apply. So count and for_each depend only on whether an object is set, or on a list's length.
 

@@ -40,7 +40,7 @@ variable "queue" {
   description = <<-TEXT
     The aws_sqs_queue resource to read, standard or FIFO. Its visibility timeout must be at least six times the function's timeout,
     and its maxReceiveCount at least 5 (22 is recommended). The aws_sqs_queue data source lacks these attributes, so for a queue
-    that is managed elsewhere, pass an object with the actual values.
+    that is managed elsewhere, pass an object with the actual values. A new queue's redrive policy is checked during the apply.
   TEXT
   type = object({
     arn                        = string
@@ -111,7 +111,8 @@ variable "store" {
 variable "key_table" {
   description = <<-TEXT
     DynamoDB only. An existing key table. By default, the module creates the table NAME-keys with on-demand billing, a TTL,
-    point-in-time recovery and deletion protection.
+    point-in-time recovery and deletion protection. To add a second queue to a function, call the module again with another name,
+    the same retention_days, and the first call's key_table.
   TEXT
   type        = object({ arn = string, name = string })
   default     = null
@@ -314,7 +315,8 @@ variable "publish_to" {
     Postgres only. The ARNs of the queues and topics that your handler publishes to through the outbox. Your function gets
     permission to send to them, and the prune function sends any remaining messages every minute. If a destination uses a customer
     managed KMS key, grant kms:Decrypt and kms:GenerateDataKey to your function's role, prune_role_name and operate_role_name.
-    The apply fails if the network has no route to them. Defaults to none.
+    The environment output makes your function send after each batch. The apply fails if the network has no route to them.
+    Defaults to none.
   TEXT
   type        = list(string)
   default     = []

@@ -19,7 +19,7 @@ KINDS = {
     "log group": ("logs delete-log-group --log-group-name {}", "ResourceNotFoundException"),
     "bucket": ("s3 rb --force s3://{}", "NoSuchBucket"),
 }
-BLOCKED_STACK = 'If a subnet or security group remains, see "Leftover network interfaces" in docs/guide/test-on-aws.md.'
+BLOCKED_STACK = 'If a subnet or security group remains, see "Leftover network interfaces" in scripts/test-aws --help.'
 
 
 def clean_up(record: Record) -> bool:

@@ -12,7 +12,7 @@ MINUTES_NEEDED = 90
 CREDENTIALS_ADVICE = """Use a profile whose credentials are renewed automatically, as after `aws login` or `aws sso login`:
   unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_CREDENTIAL_EXPIRATION
   AWS_PROFILE=NAME make test-aws
-If your profile has mfa_serial or ca_bundle, see "Credentials" in docs/guide/test-on-aws.md."""
+If your profile has mfa_serial or ca_bundle, see "Credentials" in scripts/test-aws --help."""
 
 
 def remove_inbox_settings() -> None:

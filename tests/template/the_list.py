@@ -1,4 +1,25 @@
-"""Makes deploy/alarms-and-rights.json and its copies from template.yaml. `make generate` runs this."""
+"""Makes deploy/alarms-and-rights.json and its copies from template.yaml. `make generate` runs this.
+
+Times in `defaults` are in seconds, unless they have a unit. `rights` lists the IAM actions for each purpose:
+- logs: every function, on its log group.
+- secret, secretKey: a function that logs in with a secret, on the secret, and on its KMS key when used through Secrets Manager.
+- iamLogin: a function that uses IAM authentication, on the database user.
+- network: a function in a VPC, on all resources, but denied to the function's own code.
+- source: the consumer, on its queue, stream or broker. retryPause: a consumer that uses backoff, on its queue.
+- discardedRecords: the consumer of a stream, on the bucket for records that Lambda discards.
+- outbox: a function that sends the outbox, on the destinations.
+- readKeys, writeKeys, writeEffects, checkEffects: a consumer with a DynamoDB inbox, on the key table and on its own tables. Writes are
+  allowed only inside a transaction. The action of checkEffects exists only in transactions, so it has no such condition.
+
+Most fields in `alarms` are CloudWatch properties. These are ours:
+- sources: the event sources that the alarm applies to. onlyWithPostgres: it does not apply to a DynamoDB inbox.
+- of: what the dimension refers to: consumer, prune, queue, deadLetters, mapping, or relay (the function that sends the outbox).
+- withoutRelay: values that override the other fields if no schedule sends the outbox every minute.
+- coversThreeReceives: increase evaluationPeriods until the periods cover three visibility timeouts.
+- tellsOk: the topic is also notified when the alarm returns to OK.
+
+`brokerAlarms` monitor the metrics of MSK and Amazon MQ. Each has CloudFormation `properties`, with placeholders such as ${Topic}.
+"""
 
 import functools
 import json
@@ -250,7 +271,7 @@ def capitalised(name):
 def files():
     """The text of each generated file, by its path."""
     content = {
-        "about": "`make generate` writes this file from template.yaml. docs/reference/deployment.md explains it.",
+        "about": "`make generate` writes this file from template.yaml. tests/template/the_list.py explains it.",
         "defaults": defaults(),
         "rights": rights(),
         "alarms": alarms(),

@@ -31,7 +31,9 @@ pub enum Pooler {
     /// be disabled.
     Plain,
     /// A pooler in session mode, which gives each client its own server session. It does not
-    /// forward startup options, so consumers treat it as [`Plain`](Self::Plain).
+    /// forward startup options, so consumers treat it as [`Plain`](Self::Plain). It must reset
+    /// sessions between clients, as `PgBouncer` does by default. The database role's
+    /// `statement_timeout` then applies to the user's own migrations.
     Session,
 }
 

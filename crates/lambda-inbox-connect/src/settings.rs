@@ -45,6 +45,22 @@ impl Connector {
     /// Reads the settings from the environment, as described in `docs/reference/configuration.md`.
     /// This also reads the CA certificate file, but does not connect.
     ///
+    /// `LAMBDA_INBOX_DB_CA` replaces the RDS certificate authorities. Prefer your Region's bundle
+    /// to the global one, because every connection parses it.
+    ///
+    /// # URL parameters
+    /// An unknown parameter is rejected, as is Prisma's `sslaccept`. These may surprise you:
+    ///
+    /// - Prisma's `schema` is ignored, with a warning unless it is `public`. It does not set
+    ///   `search_path`, and only `LAMBDA_INBOX_SCHEMA` selects the inbox's schema.
+    /// - `connect_timeout` and Prisma's pool settings are ignored.
+    /// - `pgbouncer=true` is the same as `LAMBDA_INBOX_DB_POOLED=on`. `inboxctl` and the migrate,
+    ///   prune and operate functions refuse it, even in session mode.
+    /// - `sslmode=require` accepts any certificate, except one of X.509 version 1. `verify-ca`
+    ///   accepts any certificate from a public authority, because the host name is not checked.
+    /// - `sslrootcert=system` verifies the server with the usual authorities.
+    /// - `channel_binding=require` is replaced by `sslmode=verify-full`.
+    ///
     /// # Errors
     /// Returns a [`DatabaseEnvError`] that names the variable and explains the fix.
     pub fn from_env() -> Result<Self, DatabaseEnvError> {

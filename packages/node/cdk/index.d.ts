@@ -139,7 +139,8 @@ export interface InboxConsumerProps {
   /**
    * The queues and topics that your handler publishes to through the outbox. Your function gets permission to send to them, and the prune
    * function sends any remaining messages every minute. If you only have an ARN, import it with `Queue.fromQueueArn` or `Topic.fromTopicArn`.
-   * The deployment fails if the network has no route to them.
+   * The deployment fails if the network has no route to them. To send after each batch, set your function's `LAMBDA_INBOX_SEND_OUTBOX`
+   * to `on`.
    * @default - none
    */
   readonly publishTo?: Destination[];
@@ -164,6 +165,15 @@ export interface InboxConsumerProps {
 /**
  * Connects a Lambda function to its event source, creates the inbox tables before the first message arrives, and adds a prune function and
  * alarms. Synth fails if a setting could lose messages or process them twice. Your CDK app must have `pg` or `postgres` installed.
+ *
+ * Synth cannot check imported resources or parameters, so also run `inboxctl doctor` on the deployed function. Add one construct for each
+ * source.
+ *
+ * A function in another stack cannot wait for the migration, so when you upgrade, deploy the construct's stack first with `--exclusively`.
+ * An existing mapping keeps its logical ID only if the construct is in the function's stack. Otherwise, Lambda rejects the second mapping.
+ *
+ * For cdk-nag, the construct suppresses `IAM5`, `L1`, `S1` and `DDB3` on its own resources, with the reasons in their metadata. So `IAM5`
+ * also misses any wildcard permission that you grant to the migrate, prune or operate function.
  *
  * @example
  * ```ts

@@ -21,7 +21,25 @@ export interface DatabaseConfig {
  * TLS and verify its certificate, unless `sslmode` or LAMBDA_INBOX_DB_TLS specifies a weaker mode. LAMBDA_INBOX_DB_CA is the path of a CA
  * bundle, and LAMBDA_INBOX_CONNECTIONS sets the pool size.
  *
- * If the URL has `channel_binding=require` or `sslaccept=strict`, the certificate is verified even with `sslmode=require`.
+ * If the URL has `channel_binding=require` or `sslaccept=strict`, the certificate is verified even with `sslmode=require`. node-postgres
+ * itself ignores the former, and postgres.js 3 rejects it, so use `sslmode=verify-full` with those. With `ssl`, `sslcert`, `sslkey` or
+ * `uselibpqcompat`, TLS is left to the driver without a warning. Prisma's `schema` and `pgbouncer` are ignored, and unknown parameters are
+ * passed on. If you set DATABASE_URL for another driver, set it on the consumer only, because a URL and a secret conflict.
+ *
+ * Call it outside the handler, so that the AWS SDK is loaded while the function starts. That sends no request and reads no credentials.
+ *
+ * By default, node-postgres closes a connection after ten idle seconds, so a quiet function logs in again for most batches. The example
+ * keeps it for five minutes. Stay below 350 seconds, after which a NAT gateway drops it. If an idle connection dies, the next batch
+ * replaces it within ten seconds. With `exactlyOnce` or a client that runs its own transactions, it can fail one batch instead, so keep the
+ * default.
+ *
+ * On Lambda Managed Instances, a worker thread's invocations share its pool. With `once`, the pool must therefore be larger than
+ * `concurrency` times the number of those invocations, which can be 64. A worker that exits is not replaced, so avoid the forms that exit
+ * after an outage or a stuck handler: `exactlyOnce`, the Redis inbox, `once` without timeouts, custom adapters, and clients that run their
+ * own transactions.
+ *
+ * Do not use `once` in a container image with SnapStart. Environments that are restored from one snapshot can generate the same random ID
+ * for an attempt, so the inbox would mistake the second attempt for the first, and repeat a call that has no result yet.
  *
  * @example
  * import { databaseConfig } from 'lambda-inbox/connect';

@@ -50,6 +50,15 @@ def connect(**options: Any) -> psycopg.Connection[Any]:
 
     A handler's write on such a connection is outside of `tx`, so it fails the message unless it runs in `inbox.outside`.
 
+    Import this module outside the handler, so that the AWS SDK is loaded while the function starts. That reads no credentials, so a
+    SnapStart snapshot contains none. It does create boto3's default session, so configure boto3 first.
+
+    Unlike the other languages, it honors a URL's `connect_timeout`, and a weaker `sslmode` takes precedence over `sslrootcert=system`.
+    psycopg enforces `channel_binding=require`, which Neon's URLs contain. asyncpg rejects it, so use `sslmode=verify-full` there.
+
+    On Lambda Managed Instances, each invocation has its own connections. A worker that exits is not replaced, so avoid the forms that exit
+    after an outage or a stuck handler: `exactly_once`, the Redis inbox, `once` without timeouts, and custom adapters.
+
     Pass the function itself to the inbox or to SQLAlchemy, so that they can reconnect::
 
         from lambda_inbox.connect import connect

@@ -74,6 +74,14 @@ It recognises lambda-inbox by a function's LAMBDA_INBOX_ variables. Its estimate
 
 It checks the table in each function's LAMBDA_INBOX_DYNAMODB_TABLE. If that variable is set in your shell and you pass no file, it also checks the deployed table.
 
+It works for any function that reads a queue, stream or broker, even without lambda-inbox. Only a deployed function shows a mapping that cannot reach its source, readers in other stacks, or an alarm topic without subscribers. Only templates show that a stream's DynamoDB table is global or feeds Kinesis. For the Serverless Framework, pass .serverless/cloudformation-template-update-stack.json.
+
+It cannot see broker settings, options in your code, the prune's schedule, misspelled variables in templates, destinations that the outbox relay lacks, or the extra connection that `once` opens in Rust. It ignores metric math alarms, and Condition and Deny in policies. It checks database privileges only for the roles in LAMBDA_INBOX_CONSUMER_ROLES, which defaults to lambda_inbox_consumer. It refuses files that are nested more than 128 levels deep, YAML aliases that copy more than 8 MiB, and templates that expand to more than 32 MiB.
+
+A Terraform plan hides maxReceiveCount while the dead-letter queue is new, so check again after the apply. Set LAMBDA_INBOX_DYNAMODB_TABLE to the table's name, because an unknown id or arn hides all of the function's variables.
+
+Notes do not affect the exit code. The codes of findings stay the same across releases. To accept one in a template, add `CODE: REASON` under Metadata.inboxctl.accept, in a resource or at the top level. For the AWS permissions, see `inboxctl verify --help`.
+
 Examples:
   inboxctl doctor *.yaml --format github
   inboxctl doctor cdk.out --accept 'mapping-disabled=We enable it after the import'

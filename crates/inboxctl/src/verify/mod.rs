@@ -61,7 +61,30 @@ The command uses up to three Lambda functions:
   --prune            the function that deletes old keys
   --function         the lambda-inbox-operate function, which is used to check the database
 
---json leaves out account ids.
+It supports SQS with Postgres or DynamoDB, but not Redis or handlers that manage their own transaction. It ignores DATABASE_URL. Each run adds two ignored messages and one duplicate to your metrics. One probe looks like a final delivery, so it triggers any wrapper that alerts on those. Metrics can take ten minutes, so that check fails only with --wait 10m or longer.
+
+No probe is sent if your code returns early or fails on an event without records, the mapping invokes a weighted alias, the queue has several mappings, or a deployment is in progress. None goes through the queue if the mapping is disabled or has filters, or the queue is in another account. A probe can still reach your code if you roll back while it is in the queue, if another application polls the queue, or if a wrapper reads messages before the inbox does. Its body is `lambda-inbox probe ID`, so a JSON handler rejects it, and you can delete it from the dead-letter queue.
+
+It cannot see:
+- your handler, your tables or your choice of key
+- a wrapper that swallows the inbox's error, treats probes differently, or drops records only from batches above 100
+- a consumer name that changes with each cold start
+- another function with the same name that has been idle for seven days, or whose keys are in DynamoDB
+- whether the prune's schedule runs, a retention in its input, or that of the time-ordered table
+- a second prune that is configured in code, uses another database address or runs outside Lambda
+- alarms that are missing or have no action, except the one that --alarm tests
+- metrics, alarms, IAM and networking on an emulator
+
+Warnings do not affect the exit code. To fail a pipeline on them, check that the warnings array of --json is empty. That report leaves out account IDs, but includes resource names and error messages.
+
+Only lambda:GetFunctionConfiguration and lambda:ListEventSourceMappings are required. A check that lacks another permission is skipped and names it, and the exit code can still be 0. With an alias, allow the Lambda actions on both the function and the alias.
+  lambda      InvokeFunction, GetAlias, GetFunctionConcurrency, ListFunctions (which reveals every function's variables)
+  sqs         GetQueueUrl, GetQueueAttributes (also on the dead-letter queue), SendMessage
+  kms         Decrypt and GenerateDataKey, for customer managed keys
+  cloudwatch  DescribeAlarms, GetMetricStatistics, and for --alarm SetAlarmState and DescribeAlarmHistory
+  sns         GetTopicAttributes
+  dynamodb    DescribeTable and DescribeTimeToLive, for a key table
+  kinesis     DescribeStreamSummary, if the consumer also reads a stream
 
 Examples:
   inboxctl verify payments-function --prune payments-prune

@@ -44,6 +44,10 @@ use tower::Service;
 ///   being processed. Handlers are subject to the [time limit](crate::InboxBuilder::time_limit).
 /// - The database must be reachable at startup. During a later outage, polling backs off so that
 ///   messages do not use up their `maxReceiveCount`.
+/// - After an outage, some messages stay hidden for a few minutes, and then reappear by themselves.
+/// - Backoff and sending from the outbox are enabled by default. To pause, scale to zero.
+/// - A poller is identified by its executable and queue, so one application that reads two queues
+///   under one consumer name is reported as two functions that share that name.
 /// - To collect metrics, install your own recorder for the `metrics` 0.24 crate.
 /// - Credentials are loaded from the same sources as in AWS's tools. For an emulator, set dummy
 ///   credentials. The required permissions are `sqs:ReceiveMessage`, `sqs:DeleteMessage`,

@@ -29,7 +29,7 @@ const FLUSH_BOUND: [&str; 2] = [
 const READ_BOUND: [&str; 2] = [
     "The working set does not fit in the server's memory, because of either the keys or your own tables.",
     "# Use an instance with more memory, or the time-ordered layout, which needs only the newest keys in memory.\n\
-     # See docs/guide/deploying.md#the-time-ordered-layout.",
+     # See docs/guide/rust.md#options-for-high-volumes.",
 ];
 const LOCK_BOUND: [&str; 2] = [
     "Transactions are competing for the same rows, or a long transaction has locked them. A larger server does not help.",
