@@ -1,6 +1,6 @@
 # A private RDS for PostgreSQL database and its VPC. They are a separate stack because they must outlive the consumers that use them.
 #
-# If you already have a database, you do not need this stack. To deploy or delete it, see lambda-inbox's docs/guide/first-deployment.md.
+# If you already have a database, you do not need this stack. To deploy or delete it, see lambda-inbox's docs/guide/tutorial.md#6-create-a-database.
 # An account on AWS's free plan needs DatabaseClass=db.t3.micro, DatabaseBackupDays=1 and DatabaseMultiAz=false.
 #
 # The database is named inbox. Pass this stack's outputs to a generated project:

@@ -187,7 +187,7 @@ Parameters:
     Type: String
     AllowedValues: [provided.al2023, nodejs22.x, nodejs24.x, nodejs26.x, python3.13, python3.14, python3.15]
     Default: provided.al2023
-    Description: The consumer's runtime. If you change the default, you must supply your own code. See docs/guide/node-and-python.md.
+    Description: The consumer's runtime. If you change the default, you must supply your own code. See docs/guide/handlers.md#node-and-python.
 
   KeyRetentionDays:
     # A Number would allow values such as 14.0, which the rules would not match.

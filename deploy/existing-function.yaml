@@ -1,4 +1,4 @@
-# An existing SAM stack after the steps in docs/guide/deploy-with-sam.md. Its own resources are Orders, OrdersQueue and OrdersDlq, and
+# An existing SAM stack after the steps in docs/guide/deploying.md#with-sam. Its own resources are Orders, OrdersQueue and OrdersDlq, and
 # its consumer name is "orders". It needs alarms.yaml and the folder operate/ from a generated project.
 #
 # src/ contains the handler (app.py), the migrate and prune handlers (operations.py), and requirements.txt. For Node, change Runtime.

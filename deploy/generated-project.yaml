@@ -1,5 +1,5 @@
 # This copy is for reading. It is the template.yaml that `init` writes for Rust, SQS and Postgres.
-# `init` also writes the files that it refers to: see docs/guide/first-function-rust.md.
+# `init` also writes the files that it refers to: see docs/guide/tutorial.md.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: The payments consumer, which writes each message to Postgres exactly once

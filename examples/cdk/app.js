@@ -1,4 +1,4 @@
-// The consumer of examples/payments with its database, as a CDK app. docs/guide/deploy-with-cdk.md explains the construct.
+// The consumer of examples/payments with its database, as a CDK app. docs/guide/deploying.md#with-cdk explains the construct.
 //
 // LAMBDA_INBOX_FUNCTIONS names another folder with payments.zip. For x86_64, its path must contain "x86_64".
 

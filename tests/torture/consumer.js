@@ -86,7 +86,7 @@ function withInbox(pool) {
   });
 }
 
-/** As in docs/guide/your-own-transaction.md. */
+/** As in docs/guide/existing-code.md#managing-the-transaction-yourself. */
 function withOwnTransaction(pool) {
   const handler = async (record, claim) => {
     const client = await pool.connect();

@@ -159,7 +159,7 @@ kept = None
 
 
 def kept_connection():
-    """As in docs/guide/your-own-transaction.md."""
+    """As in docs/guide/existing-code.md#managing-the-transaction-yourself."""
     global kept
     if kept is None or kept.closed or kept.info.transaction_status == TransactionStatus.ACTIVE:
         kept = psycopg.connect(URL, autocommit=True)

@@ -69,14 +69,14 @@ table! {
         DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off, tracking or session"), default: "off";
         /// The Postgres schema that holds the inbox's tables.
         SCHEMA = "LAMBDA_INBOX_SCHEMA", Text("a name"), default: "lambda_inbox";
-        /// The [layout](../guide/rust.md#the-time-ordered-layout) of the table that stores the
+        /// The [layout](../guide/rust.md#options-for-high-volumes) of the table that stores the
         /// keys.
         LAYOUT = "LAMBDA_INBOX_LAYOUT", Word("keyed or time-ordered"), default: "keyed";
     }
     "Consumers" {
         /// Enable this if every SQS event source mapping of the function has
         /// `ReportBatchItemFailures`. Otherwise, on Lambda,
-        /// [a failed message fails its whole batch](../guide/retries.md#partial-batch-responses).
+        /// [a failed message fails its whole batch](../guide/deploying.md#partial-batch-responses).
         REPORT_BATCH_ITEM_FAILURES = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES", SWITCH, default: "off";
         /// How many connections each execution environment holds, and so how many messages run at
         /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust
@@ -94,7 +94,7 @@ table! {
         RESERVE_MS = "LAMBDA_INBOX_RESERVE_MS", NUMBER, default: "1000";
         /// How long a handler may run outside of Lambda.
         TIME_LIMIT_S = "LAMBDA_INBOX_TIME_LIMIT_S", NUMBER, default: "30";
-        /// The queue to poll [outside of Lambda](../guide/outside-of-lambda.md).
+        /// The queue to poll [outside of Lambda](../guide/deploying.md#outside-of-lambda).
         QUEUE_URL = "LAMBDA_INBOX_QUEUE_URL", Text("a queue's URL"), feature: "poll";
         /// Processes the event in this file, and then exits.
         EVENT_FILE = "LAMBDA_INBOX_EVENT_FILE", Text("a file's path");
@@ -109,7 +109,7 @@ table! {
         /// published. On Lambda, the Rust library defaults to `off`.
         SEND_OUTBOX = "LAMBDA_INBOX_SEND_OUTBOX", SWITCH,
             default: "on", when: "if polling", feature: "sqs";
-        /// Tells [`inboxctl verify`](../guide/verify.md) that this function passes every message to
+        /// Tells [`inboxctl verify`](../guide/production.md#verify-a-deployment) that this function passes every message to
         /// an inbox, so it is safe to send a probe (a test message).
         PROBES = "LAMBDA_INBOX_PROBES", SWITCH, default: "off";
         /// How the Rust library generates the
@@ -126,7 +126,7 @@ table! {
         /// private data.
         FAILURE_LOG = "LAMBDA_INBOX_FAILURE_LOG", SWITCH, default: "off";
         /// Waits for commits to be flushed to disk once per batch, instead of once per message.
-        /// Read [One flush](../guide/rust.md#one-flush) first.
+        /// Read [One flush](../guide/rust.md#options-for-high-volumes) first.
         ONE_FLUSH = "LAMBDA_INBOX_ONE_FLUSH", SWITCH, default: "off";
         /// How long a [stream or broker record](../guide/other-sources.md) may keep failing before
         /// it is parked (set aside for an operator).

@@ -5,6 +5,10 @@
 --
 -- Run this on the coordinator after the migrations, as the tables' owner or an administrator. You can run it again at any time,
 -- and you must after you have created the time-ordered table. It is one statement, so a migration tool can run it too.
+--
+-- Give it its own transaction, because Citus rejects it after create_distributed_table. If Citus reports that the coordinator is
+-- not in its list of nodes, call citus_set_coordinator_host first. Migrations preserve the objects of this script, but never run
+-- it. With this script, the one flush option of the Rust library has no benefit.
 DO $_______________________________________________________________$
 DECLARE
     tables_owner regrole := (SELECT relowner FROM pg_class WHERE oid = to_regclass('"lambda_inbox".inbox'));

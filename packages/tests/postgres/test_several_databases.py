@@ -1,4 +1,4 @@
-"""The example and the commands of docs/recipes/several-databases.md, and what happens without a router."""
+"""The example and the commands of docs/guide/scaling.md#several-databases, and what happens without a router."""
 
 import json
 import os

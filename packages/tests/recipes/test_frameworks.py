@@ -1,4 +1,4 @@
-"""The recipes of docs/recipes/frameworks.md."""
+"""The recipes of examples/frameworks.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The pollers of docs/guide/outside-of-lambda.md, on the emulator of SQS."""
+"""The pollers of docs/guide/deploying.md#outside-of-lambda, on the emulator of SQS."""
 
 import time
 import uuid

@@ -1,4 +1,4 @@
-"""Follows docs/guide/installing.md#a-login-for-the-consumer, with a password. tests/template checks the edits to the template."""
+"""Follows docs/guide/production.md#a-login-for-the-consumer, with a password. tests/template checks the edits to the template."""
 
 import json
 import re

@@ -115,7 +115,7 @@ impl InboxBuilder {
         ///   consumer that the prune job does not list. With this layout, use a single prune job
         ///   for all consumers.
         /// - Any reader of the table, such as `pg_dump`, blocks pruning. To find such a reader, run
-        ///   the query in `docs/guide/operating.md#long-running-transactions`, without its condition on
+        ///   the query in `docs/guide/repairs.md#long-running-transactions`, without its condition on
         ///   `mode`. Wherever the guide's runbooks refer to the table `inbox`, use `inbox_by_time`.
         /// - To tell whether a stream consumer is still committing, the inbox reads only the
         ///   table's 5,000 newest keys. A consumer that lags far behind the others has no key among

@@ -22,7 +22,7 @@ const CONCURRENT_FETCHES_MAX: usize = 8;
 /// time-ordered layout would not detect the duplicates.
 const MISSING_SEND_TIME_REASON: &str = "the attribute inbox-id contains no send time, which the \
      time-ordered layout needs: use the keyed layout, or have the sender publish with a fresh id \
-     (see \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
+     (see docs/guide/outbox.md#a-time-ordered-receiver)";
 
 /// Sets each record's `entry`, which contains its key, or its `rejection` if no key can be
 /// assigned.

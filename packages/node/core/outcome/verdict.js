@@ -30,7 +30,7 @@ const UNGUARDED =
   'ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations';
 const LEVEL = 'the transaction begins before the handler runs; to set its isolation level, call createInbox with the option isolationLevel';
 
-const ONE_EACH = 'use one function for each database (see docs/recipes/several-databases.md)';
+const ONE_EACH = 'use one function for each database (see docs/guide/scaling.md#several-databases)';
 const UNCOMMITTED =
   'the transaction ended without an error, but did not commit; await each query in the handler. If the client chooses between ' +
   `several databases, the inbox queried the wrong one: ${ONE_EACH}`;

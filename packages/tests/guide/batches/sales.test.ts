@@ -1,4 +1,4 @@
-// Tests the handler of docs/guide/batches.md. test_bulk.py runs it.
+// Tests the handler of docs/guide/scaling.md#bulk-handlers. test_bulk.py runs it.
 
 import { batchOf, createDatabase, deliverWithFailure, sqsEvent } from 'lambda-inbox/testing';
 import { afterAll, expect, test } from 'vitest';

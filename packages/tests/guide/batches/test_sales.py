@@ -1,4 +1,4 @@
-"""Tests the handler of docs/guide/batches.md. test_bulk.py runs it."""
+"""Tests the handler of docs/guide/scaling.md#bulk-handlers. test_bulk.py runs it."""
 
 from lambda_inbox.testing import batch_of, create_database, deliver_with_failure, sqs_event
 from sales import handler

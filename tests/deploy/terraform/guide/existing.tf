@@ -1,4 +1,4 @@
-# The resources that docs/guide/deploy-with-terraform.md expects its reader to have.
+# The resources that docs/guide/deploying.md#with-terraform expects its reader to have.
 
 variable "owner_secret_arn" {}
 

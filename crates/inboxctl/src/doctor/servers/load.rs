@@ -23,7 +23,7 @@ const CPU_BOUND: [&str; 2] = [
 ];
 const FLUSH_BOUND: [&str; 2] = [
     "Messages spend most of their time waiting for the disk or for a standby.",
-    "# Use a bulk handler or an SQL statement, or read docs/guide/rust.md#one-flush\n\
+    "# Use a bulk handler or an SQL statement, or read docs/guide/rust.md#options-for-high-volumes\n\
      # and then set LAMBDA_INBOX_ONE_FLUSH=on.",
 ];
 const READ_BOUND: [&str; 2] = [

@@ -49,7 +49,7 @@ fn repair_sql(schema: &str, name: &str) -> String {
         _ => (format!("{table}_position_seq"), "first_failed_at"),
     };
     format!(
-        "-- As the tables' owner, with the consumers paused. See docs/guide/repairs.md#move-the-database.\n\
+        "-- As the tables' owner, with the consumers paused. See docs/runbooks/restore.md#move-the-database.\n\
          BEGIN;\n\
          LOCK TABLE {table};\n\
          {allow_updates_sql}UPDATE {table} SET position = position + moved.top\n\

@@ -1,1 +1,1 @@
-"""The handler for a whole batch. docs/guide/batches.md has its rules."""
+"""The handler for a whole batch. docs/guide/scaling.md#bulk-handlers has its rules."""

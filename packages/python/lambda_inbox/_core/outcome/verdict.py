@@ -27,7 +27,7 @@ UNGUARDED = (
     "the handler ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART "
     "OF ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations"
 )
-ONE_EACH = "use one function for each database (see docs/recipes/several-databases.md)"
+ONE_EACH = "use one function for each database (see docs/guide/scaling.md#several-databases)"
 UNCOMMITTED = (
     "BoundaryViolation: the transaction ended without an error, but did not commit; does the adapter commit? If the client chooses "
     f"between several databases, the inbox queried the wrong one: {ONE_EACH}"
