@@ -13,8 +13,8 @@ If the consumer has several sources, always specify one in the payload, as in "s
 "#;
 
 const BAD_RELEASE_HINT: &str = "This may be a bad release or a database problem. Pause the mapping \
-    first, so that later records do not overtake a parked one. Then follow \"After a bad release\" \
-    in docs/guide/other-sources.md#failed-records to recover in the correct order.\n";
+    first, so that later records do not overtake a parked one. Then follow \
+    docs/guide/other-sources.md#after-a-bad-release to recover in the correct order.\n";
 
 /// How many records must fail for the same reason, or how often one record must fail, to suggest
 /// that the consumer itself is broken.
