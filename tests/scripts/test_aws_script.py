@@ -52,6 +52,7 @@ def stack(stack_id: str, *statuses: str) -> dict:
 
 def resources(**ids: str) -> dict:
     types = {"queue": "AWS::SQS::Queue", "database": "AWS::RDS::DBInstance", "logs": "AWS::Logs::LogGroup"}
+    types["other_logs"] = types["logs"]
     return {"StackResourceSummaries": [{"ResourceType": types[kind], "PhysicalResourceId": value} for kind, value in ids.items()]}
 
 
@@ -227,7 +228,7 @@ class Creation(WithStub):
     def test_ctrl_c_saves_the_logs_and_a_log_that_cannot_be_read_does_not_stop_the_cleanup(self):
         creating, deleted = stack(DATABASE, "CREATE_IN_PROGRESS", "DELETE_COMPLETE")[f"describe-stacks {DATABASE}"]
         answers = {"mb": [{}], "package": [{}], "create-stack": [{"StackId": DATABASE}], "describe-stacks": [creating, "Ctrl-C", deleted]}
-        answers["list-stack-resources"] = [resources(database="run-db", logs="run-logs")]
+        answers["list-stack-resources"] = [resources(other_logs="run-denied", logs="run-logs")]
         answers["filter-log-events"] = ["An error occurred (AccessDenied)", ["the evidence"]]
         self.assertEqual(self.finish(self.start(answers), ACCOUNT), 1)
         self.assertRegex(self.output, r"(?s)\| interrupted \|.*\| Clean up \| passed")
@@ -238,7 +239,7 @@ class Creation(WithStub):
         for variable, expected in ("", "db.t3.micro"), ("db.t4g.small", "db.t4g.small"):
             self.environment["DATABASE_CLASS"] = variable
             self.assertEqual(self.finish(self.start(answers), ACCOUNT), 1)
-            self.assertIn(f"Database {expected}\n", self.output)
+            self.assertIn(f"Database {expected}, without a standby", self.output)
             *_, request = (call for call in (self.folder / "calls").read_text().splitlines() if " create-stack " in call)
             self.assertIn(json.dumps({"ParameterKey": "DatabaseClass", "ParameterValue": expected}), request)
 
