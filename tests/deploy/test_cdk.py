@@ -104,3 +104,17 @@ class Cdk(Case):
         function = template["Outputs"]["OperateFunctionName"]["Value"]
         self.assertEqual(template["Resources"][function["Ref"]]["Properties"]["Architectures"], ["x86_64"])
         self.assertEqual(template["Outputs"]["VerifyCommand"]["Value"]["Fn::Join"][1][-2:], [" --function ", function])
+
+    def test_one_setting_sets_up_publishing(self):
+        project = Project("typescript", "git", self.addCleanup)
+        project.run(f"node '{ROOT}/packages/node/cli/main.js' init --tool cdk --language rust --from '{repository()}' && npm install")
+        self.fill_in(project)
+        project.run(f"mkdir -p target/lambda/{project.name}")
+        destinations = "arn:aws:sqs:eu-central-1:000000000000:receipts.fifo,arn:aws:sns:eu-central-1:000000000000:news"
+        template = json.loads(project.run(f"npx --no-install cdk synth --build true --json --strict --context publishTo={destinations}"))
+
+        functions = [it["Properties"] for it in template["Resources"].values() if it["Type"] == "AWS::Lambda::Function"]
+        consumer, *helpers = (it["Environment"]["Variables"] for it in functions)
+        self.assertEqual((consumer["LAMBDA_INBOX_SEND_OUTBOX"], consumer["PUBLISH_TO"]), ("on", destinations))
+        self.assertEqual([it["LAMBDA_INBOX_PUBLISH_TO"] for it in helpers], [destinations] * 2)
+        self.assertIn("rate(1 minute)", str(template))

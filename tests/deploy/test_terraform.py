@@ -127,7 +127,7 @@ class Deployments(Case):
         plan = json.loads(project.run("terraform plan -out plan >&2 && terraform show -json plan"))
         override.unlink()
         changes = {(it["type"], *it["change"]["actions"]) for it in plan["resource_changes"] if it["change"]["actions"] != ["no-op"]}
-        self.assertEqual(changes, {("aws_iam_role", "update"), ("aws_cloudwatch_log_group", "update")})
+        self.assertEqual(changes, {(kind, "update") for kind in ("aws_iam_role", "aws_iam_role_policy", "aws_cloudwatch_log_group")})
 
     def destroy(self, project: Project) -> list[str]:
         """Runs the command in the project's README, and returns what is left."""
