@@ -26,6 +26,10 @@ export interface Adapter<Tx> {
  *   that line. An ORM's wrapper error is not logged, because it can contain query parameters.
  * - After a migration changes a type, one delivery can fail on each connection, which the inbox then replaces. With an adapter or
  *   `exactlyOnce`, your code must close that connection.
+ * - A connection is also replaced if it comes from the pool in an aborted transaction, or with a role that cannot write the inbox's tables.
+ *   A role that a handler's `SET ROLE` has left behind can cause one invocation to fail.
+ * - With Knex, TypeORM, Sequelize or pg-promise, the inbox cannot see a query on `tx` that starts after the commit. These clients throw
+ *   their own error.
  * - With any client, a write in the same SQL string or pipeline as the handler's own ROLLBACK commits, and is repeated on each delivery.
  *
  * The inbox usually sends BEGIN and COMMIT itself. These setups run their own transaction, which is slower: adapters, Kysely without
@@ -37,7 +41,9 @@ export interface Adapter<Tx> {
  *
  * An after-commit hook on `tx` runs before the next message is claimed, even if a nested transaction registered it. With Knex, wait for the
  * `executionPromise` of the handler's own `tx`. A hook's error is only logged, and a hook is not stopped at the deadline. Its writes commit
- * separately, possibly on a connection with another message's settings, so set the tenant again in the same transaction.
+ * separately, possibly on a connection with another message's settings, so set the tenant again in the same transaction. TypeORM's
+ * subscribers are not called again for a hook's own commits. Because a hook may query through `db`, a handler that has one gets no warning
+ * for writes after its commit.
  */
 export type Client =
   | { totalCount: number; connect: Function }
