@@ -24,18 +24,22 @@ async function sendUnsent(run, destinations, until) {
   const sendUntil = until - Math.min((until - Date.now()) / 4, RESERVE_MAX_MS);
   // A request that is cut off counts as failed, and its group pauses. So no turn begins in the last tenth of the time.
   const beginUntil = sendUntil - (sendUntil - Date.now()) / 10;
-  const turns = destinations.map((address) => ({ address, after: /** @type {string | null} */ (null), triedInRound: 0 }));
+  const turns = destinations.map((address) => ({ address, pages: [{ after: /** @type {string | null} */ (null), isRevisit: false }] }));
   let sent = 0;
   for (let turn; Date.now() < beginUntil && (turn = turns.shift()); ) {
-    const { address, after } = turn;
+    const { address, pages } = turn;
+    const [{ after, isRevisit }] = pages.splice(0, 1);
     const { ids, next } = await ask(run, 'find_unsent', address.arn, after);
     const answers = ids.length ? await sendPage(run, address, ids, Math.min((sendUntil - Date.now()) / (turns.length + 1), TURN_MAX_MS)) : [];
     const count = (/** @type {string} */ wanted) => answers.filter(({ result }) => result === wanted).length;
     sent += count('sent');
     // Asking a destination that takes nothing again and again would only use up the time.
     if (!count('sent') && count('failed') > ENTRIES_MAX) continue;
-    const triedInRound = turn.triedInRound + answers.length;
-    if (next || triedInRound) turns.push({ address, after: next, triedInRound: next ? triedInRound : 0 });
+    // Every page of groups gets a turn before any gets a second. Pages with nothing to send are not revisited, or each ten
+    // messages of a long group would cost a scan of all blocked groups.
+    if (next && !isRevisit) pages.unshift({ after: next, isRevisit: false });
+    if (answers.length) pages.push({ after, isRevisit: true });
+    if (pages.length) turns.push(turn);
   }
   const { parked, oldest_seconds } = await ask(run, 'outbox_backlog');
   if (!destinations.length && oldest_seconds > 0) {

@@ -438,6 +438,30 @@ class Functions:
         self.assertEqual(dict(left.fetchall()), {missing: True, foreign.arn: False})
         self.assertEqual((self.metrics()["outbox.sent"], self.metrics()["outbox.oldest"] > 0), (114, True))
 
+    def test_long_groups_do_not_make_the_relay_search_the_blocked_groups_again(self):
+        fifo = emulator.Queue(is_fifo=True)
+        # 1,050 blocked groups fill eleven pages. The first, sixth and last page also have a group that takes three rounds.
+        self.execute(
+            """INSERT INTO lambda_inbox.outbox (id, destination, group_id, status, body, attributes, delay_seconds)
+            SELECT gen_random_uuid(), %s, n, 'parked', 'tea', '{}', 0 FROM generate_series(1001, 2050) AS n""",
+            [fifo.arn],
+        )
+        for group in "0", "1550a", "z":
+            self.publish(fifo.arn, 21, group)
+        self.execute(
+            """CREATE TABLE searches (id serial, after text);
+            ALTER FUNCTION lambda_inbox.find_unsent SET SCHEMA public;
+            CREATE FUNCTION lambda_inbox.find_unsent(text, text) RETURNS text LANGUAGE sql
+                AS 'INSERT INTO public.searches (after) VALUES ($2); SELECT public.find_unsent($1, $2)'"""
+        )
+        self.addCleanup(self.execute, "ALTER FUNCTION public.find_unsent SET SCHEMA lambda_inbox")
+        self.addCleanup(self.execute, "DROP FUNCTION lambda_inbox.find_unsent; DROP TABLE searches")
+        answer = self.prune({"relay": {}}, environment=emulator.variables(), PUBLISH_TO=fifo.arn)
+        self.assertEqual(answer["outbox"]["sent"], 3 * 21)
+        cursors = self.database.one("SELECT array_agg(after ORDER BY id) FROM searches")
+        self.assertEqual(len(cursors), 11 + 3 * 3)
+        self.assertEqual(len(set(cursors[:11])), 11, "every page gets a turn before any gets a second")
+
     def test_messages_that_nobody_sends_are_reported_with_the_variable(self):
         self.prune()
         self.assertNotIn("WARN", self.log)

@@ -93,6 +93,34 @@ async fn it_sends_to_its_own_destinations_and_each_job_writes_only_its_own_metri
 }
 
 #[tokio::test]
+async fn long_groups_do_not_make_it_search_the_blocked_groups_again() {
+    let mut world = World::migrated().await;
+    // 1,050 blocked groups fill eleven pages. The first, sixth and last page also have a group that
+    // takes five rounds.
+    let prepare = "INSERT INTO lambda_inbox.outbox (id, destination, group_id, status, body, attributes, delay_seconds) \
+         SELECT gen_random_uuid(), 'arn:aws:sqs:eu-central-1:111122223333:receipts.fifo', name, status, 'tea', '{}', 0 FROM (\
+           SELECT generate_series(1001, 2050)::text, 'parked' \
+           UNION ALL SELECT unnest('{0,1550a,z}'::text[]), 'waiting' FROM generate_series(1, 45)) AS rows (name, status); \
+         CREATE TABLE public.searches (); \
+         ALTER FUNCTION lambda_inbox.find_unsent SET SCHEMA public; \
+         CREATE FUNCTION lambda_inbox.find_unsent(text, text) RETURNS text LANGUAGE sql \
+         AS 'INSERT INTO public.searches DEFAULT VALUES; SELECT public.find_unsent($1, $2)'";
+    world.run(prepare).await;
+    let server = Server::start(sqs).await;
+    let mut function = for_payments(&world)
+        .env("LAMBDA_INBOX_PUBLISH_TO", QUEUE)
+        .env("AWS_ACCESS_KEY_ID", "test")
+        .env("AWS_SECRET_ACCESS_KEY", "test")
+        .env("AWS_ENDPOINT_URL", format!("http://{}", server.address))
+        .start()
+        .await
+        .unwrap();
+    let report = answer(function.invoke(&json!({"relay": {}})).await);
+    assert_eq!(report["relay"]["sent"], 3 * 45);
+    assert_eq!(world.count("public.searches").await, 11 + 3 * 5);
+}
+
+#[tokio::test]
 async fn it_prunes_though_the_outbox_cannot_be_sent_and_then_fails() {
     let mut world = World::migrated().await;
     world.keys("payments", 1, 29.0).await;

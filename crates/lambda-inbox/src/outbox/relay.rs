@@ -74,16 +74,17 @@ pub async fn relay_to(
 ) -> Result<Relayed, RelayError> {
     let table = Table::from(schema.clone());
     let mut relayed = Relayed::default();
-    // Visit the destinations round-robin. Each entry holds a destination, its cursor in the current
-    // pass over its groups, and whether that pass has sent anything.
-    let initial_cursors = destinations
+    // Visit the destinations round-robin, one page of groups at a time. A page is its cursor, and
+    // whether it has been visited before.
+    let first_pages = destinations
         .iter()
-        .map(|destination| (destination, None::<String>, false));
-    let mut cursors: VecDeque<_> = initial_cursors.collect();
+        .map(|destination| (destination, VecDeque::from([(None::<String>, false)])));
+    let mut turns: VecDeque<_> = first_pages.collect();
     // As in `send_all`, no request starts in the last 10% of the available time.
     let latest_start = until - until.saturating_duration_since(Instant::now()) / 10;
     while Instant::now() < latest_start
-        && let Some((destination, after, has_sent)) = cursors.pop_front()
+        && let Some((destination, mut pages)) = turns.pop_front()
+        && let Some((after, is_revisit)) = pages.pop_front()
     {
         let found = find_unsent(connection, schema, destination, after.as_deref()).await?;
         let search = Search {
@@ -94,11 +95,16 @@ pub async fn relay_to(
         relayed.sent += page_result.sent;
         relayed.failed += page_result.failed;
         relayed.parked += page_result.parked;
-        let has_sent = has_sent || page_result.sent > 0;
-        match found.next {
-            Some(next) => cursors.push_back((destination, Some(next), has_sent)),
-            None if has_sent => cursors.push_back((destination, None, false)),
-            None => {}
+        // Every page gets a turn before any gets a second. Pages that sent nothing are not
+        // revisited, or each ten messages of a long group would cost a scan of all blocked groups.
+        if found.next.is_some() && !is_revisit {
+            pages.push_front((found.next, false));
+        }
+        if page_result.sent > 0 {
+            pages.push_back((after, true));
+        }
+        if !pages.is_empty() {
+            turns.push_back((destination, pages));
         }
     }
     Ok(relayed)

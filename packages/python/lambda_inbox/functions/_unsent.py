@@ -21,19 +21,21 @@ RESERVE_MAX = 3
 TURN_MAX = 10
 
 
-class Turn(NamedTuple):
-    address: Address
+class Page(NamedTuple):
+    """Up to 100 of a destination's groups."""
+
     after: str | None = None
-    tried_in_round: int = 0
+    is_revisit: bool = False
 
 
 def send_unsent(run: Run, destinations: list[Address], until: float) -> dict[str, Any]:
     send_until = until - min((until - time.monotonic()) / 4, RESERVE_MAX)
     # A request that is cut off counts as failed, and its group pauses. So no turn begins in the last tenth of the time.
     begin_until = send_until - (send_until - time.monotonic()) / 10
-    turns, sent = deque(map(Turn, destinations)), 0
+    turns, sent = deque((address, deque([Page()])) for address in destinations), 0
     while turns and time.monotonic() < begin_until:
-        address, after, tried = turns.popleft()
+        address, pages = turns.popleft()
+        after, is_revisit = pages.popleft()
         found = ask(run, "find_unsent", address.arn, after)
         seconds = min((send_until - time.monotonic()) / (len(turns) + 1), TURN_MAX)
         results = _send_page(run, address, found["ids"], time.monotonic() + seconds) if found["ids"] else []
@@ -41,10 +43,14 @@ def send_unsent(run: Run, destinations: list[Address], until: float) -> dict[str
         # Asking a destination that takes nothing again and again would only use up the time.
         if "sent" not in results and results.count("failed") > ENTRIES_MAX:
             continue
-        if found["next"]:
-            turns.append(Turn(address, found["next"], tried + len(results)))
-        elif tried or results:
-            turns.append(Turn(address))
+        # Every page gets a turn before any gets a second. Pages with nothing to send are not revisited, or each ten
+        # messages of a long group would cost a scan of all blocked groups.
+        if found["next"] and not is_revisit:
+            pages.appendleft(Page(found["next"]))
+        if results:
+            pages.append(Page(after, is_revisit=True))
+        if pages:
+            turns.append((address, pages))
     backlog = ask(run, "outbox_backlog")
     if not destinations and backlog["oldest_seconds"] > 0:
         json_log("warn", "the outbox has unsent messages, but this function has no destinations; list their queue and topic ARNs in LAMBDA_INBOX_PUBLISH_TO")
