@@ -58,7 +58,9 @@ impl Accounting {
             "amount": invoice.amount,
             "currency": invoice.currency,
         });
+        // The key's scope also has routing addresses, which may change, so scopes share the call.
         let answer = once_json("create-invoice", &reference, self.create(&request))
+            .shared()
             .check(self.find(&reference))
             .await?;
         // Otherwise, a different invoice that reuses a number would silently get the first one's answer.
