@@ -157,6 +157,7 @@ class Case(unittest.TestCase):
         """Runs the command that the deployment has printed."""
         # The emulator's CloudFormation ignores a table's TTL.
         accept = " --accept dynamodb-ttl-off=emulator" if project.store == "dynamodb" else ""
+        accept += " --accept alarm-topic-unsubscribed=test"
         report = json.loads(project.run(f"'{project.inboxctl.parent}'/{command} --yes --json{accept}", check=False))
         passed = {it["check"] for it in report["checks"] if it["status"] == "passed"}
         self.assertEqual((report["status"], "prune" in passed), ("passed", project.store == "postgres"), report)

@@ -501,7 +501,7 @@ class Verify(unittest.TestCase):
         self.verify(1)
         self.assertIn(f"{self.name}-tickets (alarm-topic-closed)", self.said)
 
-    def test_alarms_that_can_reach_nobody_are_shown_last_and_change_no_exit_code(self):
+    def test_alarms_that_can_reach_nobody_are_shown_last_and_only_a_topic_without_subscribers_fails(self):
         self.deploy()
         pager = aws("sns").create_topic(Name=f"{self.name}-pager")["TopicArn"]
         tickets = aws("sns").create_topic(Name=f"{self.name}-tickets")["TopicArn"]
@@ -515,17 +515,16 @@ class Verify(unittest.TestCase):
         self.alarm("others", errors, ("FunctionName", "another-team"), others, ActionsEnabled=False)
         self.set_log_level("WARN")
 
-        self.verify(0, "--alarm")
+        self.verify(1, "--alarm")
+        failed = [it["seen"].partition(": ")[0].removeprefix(self.name) for it in self.checks if it["status"] == "failed"]
+        self.assertEqual(failed, ["-pager (alarm-topic-unsubscribed)", "-tickets (alarm-topic-unsubscribed)"])
+
+        self.verify(0, "--accept", "alarm-topic-unsubscribed=staging")
         self.assertEqual(
             [it["seen"].partition(": ")[0].removeprefix(self.name) for it in self.warnings],
-            [
-                "-pager (alarm-topic-unsubscribed)",
-                "-tickets (alarm-topic-unsubscribed)",
-                "-dlq and 1 more (alarm-actions-disabled)",
-                " (metrics-dropped)",
-            ],
+            ["-dlq and 1 more (alarm-actions-disabled)", " (metrics-dropped)"],
         )
-        self.assertIn(f"--region eu-central-1 --alarm-names '{self.name}-dlq' '{self.name}-errors'", self.warnings[2]["fix"])
+        self.assertIn(f"--region eu-central-1 --alarm-names '{self.name}-dlq' '{self.name}-errors'", self.warnings[0]["fix"])
         self.assertRegex(self.said, r"(?m)^WARNING .*\n(( .*|WARNING .*)\n)+\nVerified: .* Alarms may reach nobody.*\n\Z")
         doctor = self.inboxctl("doctor", self.name, DATABASE_URL="")
         self.assertEqual((doctor.returncode, doctor.stdout.splitlines()[-1]), (0, "4 notes."), doctor.stdout)

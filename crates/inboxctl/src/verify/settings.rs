@@ -23,7 +23,13 @@ impl Notifications {
             report.add("doctor", Err(Problem::NotChecked(line)));
         }
         for finding in self.findings {
-            report.add_alarm_warning(describe(&finding), finding.fix);
+            let seen = describe(&finding);
+            match finding.code {
+                notifications::NO_SUBSCRIPTION => {
+                    report.add("alarm", Err(Problem::failed(seen, finding.fix)))
+                }
+                _ => report.add_alarm_warning(seen, finding.fix),
+            }
         }
     }
 }

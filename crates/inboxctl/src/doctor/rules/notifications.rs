@@ -1,5 +1,5 @@
 //! Rules for alarms that cannot notify anyone. These findings are only notes, so they do not affect
-//! the exit code.
+//! the doctor's exit code.
 
 use super::fix::{ENABLE_ACTIONS, LOG_LEVEL};
 use super::{Finding, Severity, watched_function};
@@ -9,7 +9,7 @@ use crate::doctor::model::parts::{Alarm, Function};
 use crate::doctor::model::topic::Topic;
 use crate::print::shell_quote;
 
-const NO_SUBSCRIPTION: &str = "alarm-topic-unsubscribed";
+pub(crate) const NO_SUBSCRIPTION: &str = "alarm-topic-unsubscribed";
 const MUTED: &str = "alarm-actions-disabled";
 const METRICS_DROPPED: &str = "metrics-dropped";
 /// The codes of all findings in this module.
