@@ -26,7 +26,7 @@ impl Notifications {
             let seen = describe(&finding);
             match finding.code {
                 notifications::NO_SUBSCRIPTION => {
-                    report.add("alarm", Err(Problem::failed(seen, finding.fix)))
+                    report.add("alarm", Err(Problem::failed(seen, finding.fix)));
                 }
                 _ => report.add_alarm_warning(seen, finding.fix),
             }
