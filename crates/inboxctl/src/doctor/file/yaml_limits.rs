@@ -56,7 +56,11 @@ impl Limits {
                 self.open_anchors.pop();
                 return Ok(());
             }
-            _ => return Ok(()),
+            Event::Nothing
+            | Event::StreamStart
+            | Event::StreamEnd
+            | Event::DocumentStart(_)
+            | Event::DocumentEnd => return Ok(()),
         }
         for &anchor in self.open_anchors.iter().rev() {
             node.depth += 1;
