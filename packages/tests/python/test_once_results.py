@@ -1,5 +1,6 @@
 """What `once` returns to the run that makes a call and to later runs, and what it logs."""
 
+import io
 import json
 import logging
 import re
@@ -7,9 +8,9 @@ from collections import namedtuple
 from contextlib import suppress
 from decimal import Decimal
 from functools import partial
+from urllib.response import addinfourl
 from uuid import UUID
 
-import urllib3
 from python.calling import BOTH_KINDS, Calling, pay, raising
 from support import record
 
@@ -94,7 +95,7 @@ class Results(Calling):
 
     def test_any_clients_response_needs_a_2xx_status(self):
         for id, (status, outcome) in enumerate([(204, "processed"), (402, "failed")]):
-            self.assert_ends(self.run_call("connect", id, returning(urllib3.HTTPResponse(status=status))), outcome)
+            self.assert_ends(self.run_call("connect", id, returning(addinfourl(io.BytesIO(), {}, "", status))), outcome)
 
     def test_with_json_every_run_gets_the_same_decoded_copy(self):
         values = [{"lines": ["secret€" * 9000, None, 0.1]}, "", "12", 2**64, False, None, [], "\0\ud800"]
