@@ -9,7 +9,7 @@ use std::time::Duration;
 const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: return the call's \
                              result, or CallError::not_done if the search found nothing";
 
-/// Like [`once`](once()), but the result can be any type that converts to and from JSON, including `()`.
+/// Like [`once`](super::once()), but the result can be any type that converts to and from JSON, including `()`.
 ///
 /// ```no_run
 /// use lambda_inbox::{HandlerError, Message, once_json, sqlx};
