@@ -31,8 +31,14 @@ pub(super) async fn resolve_all(world: &World, provider: &Provider) -> Result<()
     } in &calls
     {
         let answer = provider.find_for_operator(&(id.parse()?, name.clone()));
+        // Only the charge returns a string.
+        let option = if name == "charge" {
+            "--result"
+        } else {
+            "--result-json"
+        };
         let arguments: &[&str] = match &answer {
-            Some(answer) => &["done", attempt, "--result", answer, "--yes"],
+            Some(answer) => &["done", attempt, option, answer, "--yes"],
             None => &["not-done", attempt, "--yes"],
         };
         // The command refuses an attempt whose handler has stored a late outcome in the meantime.
