@@ -98,7 +98,7 @@ use std::time::Duration;
 /// the client's, or one slow failure could postpone the other calls on every delivery.
 ///
 /// To delay the retry after status 429, enable backoff and pass a
-/// [`RetryAfter`](crate::RetryAfter) to [`CallError::not_done`]. Returning it or a permanent error
+/// `RetryAfter` to [`CallError::not_done`]. Returning it or a permanent error
 /// directly leaves the outcome unknown.
 ///
 /// # Logs
