@@ -37,9 +37,9 @@ function refuseSecrets(scope, sql = '') {
   const stack = Stack.of(scope);
   const textOf = (/** @type {unknown} */ value) => JSON.stringify(stack.resolve(value));
   const validate = () => {
-    const parameters = stack.node.findAll().filter((it) => it instanceof CfnParameter);
-    const hidden = parameters.filter((it) => it.noEcho && it.stack === stack);
-    const secrets = ['{{resolve:secretsmanager', '{{resolve:ssm-secure', ...hidden.map((it) => textOf(it.value))];
+    const parameters = stack.node.findAll().filter((child) => child instanceof CfnParameter);
+    const hidden = parameters.filter((parameter) => parameter.noEcho && parameter.stack === stack);
+    const secrets = ['{{resolve:secretsmanager', '{{resolve:ssm-secure', ...hidden.map(({ value }) => textOf(value))];
     if (!secrets.some((it) => textOf(sql).includes(it))) return [];
     return ['sql contains a secret, which would be stored as plain text: remove it, and set passwords outside the deployment'];
   };
