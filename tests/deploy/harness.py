@@ -9,6 +9,7 @@ import re
 import sys
 import time
 import unittest
+import uuid
 
 from project import ROOT, Project, aws
 
@@ -157,7 +158,6 @@ class Case(unittest.TestCase):
         """Runs the command that the deployment has printed."""
         # The emulator's CloudFormation ignores a table's TTL.
         accept = " --accept dynamodb-ttl-off=emulator" if project.store == "dynamodb" else ""
-        accept += " --accept alarm-topic-unsubscribed=test"
         report = json.loads(project.run(f"'{project.inboxctl.parent}'/{command} --yes --json{accept}", check=False))
         passed = {it["check"] for it in report["checks"] if it["status"] == "passed"}
         self.assertEqual((report["status"], "prune" in passed), ("passed", project.store == "postgres"), report)
@@ -165,8 +165,16 @@ class Case(unittest.TestCase):
     def assert_the_doctor_finds_nothing(self, project: Project, *files: str | pathlib.Path):
         """The files are templates, cdk.out or a plan. The names of deployed functions work too."""
         report = project.run(f"'{project.inboxctl}' doctor --json {' '.join(map(str, files))}", check=False)
-        # Nobody subscribes to the alarm topics of these tests.
-        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] != "alarm-topic-unsubscribed"], [])
+        self.assertEqual(json.loads(report)["findings"], [])
+
+
+def subscribed_topic(name: str) -> str:
+    """Creates a topic for alarms, or finds it, and subscribes a queue, which needs no confirmation. Returns the topic's ARN."""
+    topic = aws("sns").create_topic(Name=name)["TopicArn"]
+    pager = aws("sqs").create_queue(QueueName=f"pager-{uuid.uuid4()}")["QueueUrl"]
+    pager_arn = aws("sqs").get_queue_attributes(QueueUrl=pager, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
+    aws("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=pager_arn)
+    return topic
 
 
 def outputs_of(stack_name: str) -> dict[str, str]:

@@ -5,13 +5,13 @@ import itertools
 import json
 import subprocess
 
-from harness import ROOT, Case, aws, consumer_of, outputs_of
+from harness import ROOT, Case, aws, consumer_of, outputs_of, subscribed_topic
 from project import Project, repository, scratch
 
 
 @functools.cache
 def alarm_topic() -> str:
-    return aws("sns").create_topic(Name="cdk-alarms")["TopicArn"]
+    return subscribed_topic("cdk-alarms")
 
 
 class Cdk(Case):

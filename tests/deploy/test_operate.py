@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 
-from harness import ROOT, Case, aws, is_empty, outputs_of, payment, send_to_queue
+from harness import ROOT, Case, aws, is_empty, outputs_of, payment, send_to_queue, subscribed_topic
 from project import IS_ARM, TARGET, Project
 from reader import Reader
 
@@ -248,10 +248,7 @@ class Operate(Case):
         database, template = project.database, project.folder / "template.yaml"
         template.write_text(template.read_text().replace('"5432"', f'"{database.port}"'))
         parameters |= {"DatabaseHost": database.host, "DatabaseName": database.name, "DatabaseSecretArn": database.secret_arn}
-        parameters["AlarmTopicArn"] = aws("sns").create_topic(Name=project.name)["TopicArn"]
-        pager = aws("sqs").create_queue(QueueName=f"{project.name}-pager")["QueueUrl"]
-        pager_arn = aws("sqs").get_queue_attributes(QueueUrl=pager, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
-        aws("sns").subscribe(TopicArn=parameters["AlarmTopicArn"], Protocol="sqs", Endpoint=pager_arn)
+        parameters["AlarmTopicArn"] = subscribed_topic(project.name)
         answers = "--no-confirm-changeset --parameter-overrides " + " ".join(f"{name}={value}" for name, value in parameters.items())
         project.run(project.next[2].replace("--guided", answers).replace(" --release", ""), SAM_CLI_POLL_DELAY="0.3")
         self.outputs = outputs_of(project.name)

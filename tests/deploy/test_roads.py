@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from certificates import CAN_MOUNT, assert_verifies_the_certificate
-from harness import ROOT, Case, aws, consumer_of, is_empty, outputs_of
+from harness import ROOT, Case, aws, consumer_of, is_empty, outputs_of, subscribed_topic
 from project import IS_ARM, TARGET, Project, repository
 from reader import Reader
 
@@ -60,6 +60,8 @@ class Roads(Case):
             reader.follow(create_the_database)
         for step in deploy_and_send:
             reader.follow(step)
+        # The reader subscribes an email address.
+        subscribed_topic(f"{project.name}-alarms")
         outputs = outputs_of(project.name)
         queue = aws("sqs").get_queue_attributes(QueueUrl=outputs["QueueUrl"], AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
         self.wait_for(consumer_of(queue), "The deletion of both messages", lambda: is_empty(queue))

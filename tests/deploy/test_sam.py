@@ -5,7 +5,7 @@ import json
 import subprocess
 import unittest
 
-from harness import ROOT, Case, aws, outputs_of
+from harness import ROOT, Case, aws, outputs_of, subscribed_topic
 from project import TARGET, Project, scratch
 
 
@@ -15,7 +15,7 @@ class Sam(Case):
         database = project.database
         template = project.folder / "template.yaml"
         template.write_text(template.read_text().replace('"5432"', f'"{database.port}"'))
-        parameters.setdefault("AlarmTopicArn", aws("sns").create_topic(Name=project.name)["TopicArn"])
+        parameters.setdefault("AlarmTopicArn", subscribed_topic(project.name))
         if project.store == "postgres":
             parameters |= {"DatabaseHost": database.host, "DatabaseName": database.name, "DatabaseSecretArn": database.secret_arn}
         answers = "--no-confirm-changeset --parameter-overrides " + " ".join(f"{name}={value}" for name, value in parameters.items())
@@ -40,9 +40,8 @@ class Sam(Case):
             self.assert_books_once_on_dynamodb(arn)
         functions = " ".join(value for name, value in outputs.items() if name.endswith("FunctionName"))
         report = project.run(f"'{project.inboxctl}' doctor --json {functions}", check=False)
-        # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it. Nobody subscribes to the alarm topic.
-        expected = "dynamodb-ttl-off", "alarm-topic-unsubscribed"
-        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] not in expected], [])
+        # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it.
+        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] != "dynamodb-ttl-off"], [])
         if source in ("sqs", "fifo"):
             self.assert_is_verified(project, outputs["VerifyCommand"])
         return project

@@ -15,7 +15,7 @@ import tempfile
 import threading
 import unittest
 
-from harness import ROOT, Case, Project, aws
+from harness import ROOT, Case, Project, aws, subscribed_topic
 from project import IS_ARM, TARGET, repository
 
 sys.path.append(str(ROOT / "tests/manual"))
@@ -82,7 +82,7 @@ class Deployments(Case):
         self.addCleanup(proxy.shutdown)
         project.variables["TF_VAR_proxy"] = f"http://127.0.0.1:{proxy.server_port}"
         database = {name: getattr(project.database, name) for name in ("secret_arn", "host", "port", "name")}
-        topic = aws("sns").create_topic(Name=project.name)["TopicArn"]
+        topic = subscribed_topic(project.name)
         login = f"database = {json.dumps(database)}\n" if store == "postgres" else ""
         (project.folder / "terraform.tfvars").write_text(f'{login}alarm_topic_arn = "{topic}"\n')
         return project
