@@ -123,6 +123,29 @@ test("a mapping without the flag counts wherever the app has it, unless it is an
   }
 });
 
+test('a mapping without the flag is recognized in any form, and named in a warning', () => {
+  const eventSourceArn = arn('sqs', 'refunds');
+  const mapping = (stack, functionName, props) => new lambda.CfnEventSourceMapping(stack, 'Refunds', { functionName, eventSourceArn, ...props });
+  const plain = (stack, properties) => new cdk.CfnResource(stack, 'Refunds', { type: MAPPING, properties: { EventSourceArn: eventSourceArn, ...properties } });
+  const flag = ['ReportBatchItemFailures'];
+  for (const [add, expected] of [
+    [(stack, name) => mapping(stack, name, { functionResponseTypes: [] }), undefined],
+    [(stack, name) => mapping(stack, name, { functionResponseTypes: flag }).addPropertyDeletionOverride('FunctionResponseTypes'), undefined],
+    [(stack, name) => plain(stack, { FunctionName: name }), undefined],
+    [(stack, name) => plain(stack, { FunctionName: name, FunctionResponseTypes: flag }), 'on'],
+    [(stack, name) => mapping(stack, name).addPropertyOverride('FunctionResponseTypes', flag), 'on'],
+    [(stack) => mapping(stack, new lambda.CfnFunction(stack, 'Other', { code: { zipFile: 'pass' }, role: 'role' }).ref), 'on'],
+  ]) {
+    const stack = newStack();
+    const payments = newFunction(stack);
+    const inbox = consume(stack, { function: payments });
+    add(stack, payments.functionName);
+    const { of, warnings } = synthesise(inbox);
+    assert.equal(of(payments).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, expected, `${add}`);
+    assert.equal(/Shop\/Refunds lacks ReportBatchItemFailures/.test(warnings), !expected, `${add}`);
+  }
+});
+
 test('the function, the stream and the database may each be in another stack', () => {
   const stack = newStack();
   const [data, code] = [otherStack(stack, 'Data'), otherStack(stack, 'Code')];
@@ -571,6 +594,10 @@ test('a script with a secret is refused', () => {
     const inbox = consume(stack, { sql: `CREATE ROLE reports PASSWORD '${secretOf(stack)}'` });
     assert.throws(() => synthesise(inbox), /sql contains a secret/, `${secretOf}`);
   }
+  const parent = newStack();
+  const password = new cdk.CfnParameter(parent, 'Password', { noEcho: true }).valueAsString;
+  const nested = consume(new cdk.NestedStack(parent, 'Nested'), { sql: `CREATE ROLE reports PASSWORD '${password}'` });
+  assert.throws(() => synthesise(nested), /sql contains a secret/);
 });
 
 test('a FIFO queue gets batches of one, and the alarms need a topic or an explicit choice', () => {

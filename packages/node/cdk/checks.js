@@ -13,7 +13,7 @@ const { known, numberOf, propertyOf, resourceOf, unqualified, variablesOf } = re
 const { show } = require('./retention');
 const { queueRetention, visibilityTimeout } = require('./source');
 const { topicKey } = require('./topic');
-const { importedVariables } = require('./variables');
+const { batchItemFailures } = require('./variables');
 
 /** @import { Construct } from 'constructs' */
 
@@ -41,7 +41,7 @@ const CODES = /** @type {const} */ ([
   'consumer-assumed', 'database-assumed', 'retention-assumed', 'shared-name', 'other-schema', 'other-database', 'time-ordered',
   'rights-not-granted', 'database-unreachable', 'no-way-out', 'no-alarm-topic', 'metrics-dropped', 'queue-not-watched', 'dead-letters-not-watched',
   'visibility-too-short', 'visibility-short', 'no-dead-letter-queue', 'few-receives', 'deleted-before-dead-letter', 'polls-throttled', 'not-checked',
-  'alarm-topic-closed', 'no-iam-login',
+  'alarm-topic-closed', 'no-iam-login', 'whole-batch-retried',
 ]);
 
 /** AWS advises so many receives, and so many of the function's timeouts as the visibility timeout. */
@@ -79,7 +79,7 @@ function checkOnDynamoDB(scope, deployment) {
  * @type {<D extends Deployment>(scope: Construct, deployment: D, ofStore: ((deployment: D, scope: Construct) => Iterable<Finding>)[]) => string[]}
  */
 function report(scope, deployment, ofStore) {
-  const rules = [keys, ...ofStore, role, importedVariables, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
+  const rules = [keys, ...ofStore, role, batchItemFailures, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
   /** @type {{ code?: string, error?: string, warning?: string, unknown?: string }[]} */
   const findings = rules.flatMap((rule) => [...rule(deployment, scope)]);
   const unknown = findings.flatMap((it) => it.unknown ?? []);

@@ -21,9 +21,10 @@ function resourceOf(construct) {
  * @type {(construct: IConstruct | undefined, name: string) => any}
  */
 function propertyOf(construct, name) {
-  const resource = /** @type {any} */ (resourceOf(construct));
+  const resource = /** @type {any} */ (CfnResource.isCfnResource(construct) ? construct : resourceOf(construct));
   const overrides = resource?.rawOverrides?.Properties ?? {};
-  return name in overrides ? overrides[name] : resource?.[name[0].toLowerCase() + name.slice(1)];
+  // A plain CfnResource has no field for each property.
+  return name in overrides ? overrides[name] : (resource?.[name[0].toLowerCase() + name.slice(1)] ?? resource?.cfnProperties?.[name]);
 }
 
 /**

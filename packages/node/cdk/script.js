@@ -37,11 +37,14 @@ function refuseSecrets(scope, sql = '') {
   const stack = Stack.of(scope);
   const textOf = (/** @type {unknown} */ value) => JSON.stringify(stack.resolve(value));
   const validate = () => {
-    const parameters = stack.node.findAll().filter((child) => child instanceof CfnParameter);
-    const hidden = parameters.filter((parameter) => parameter.noEcho && parameter.stack === stack);
+    const parameters = stack.node.root.node.findAll().filter((child) => child instanceof CfnParameter);
+    // A nested stack can use its parents' parameters.
+    const hidden = parameters.filter((parameter) => parameter.noEcho && stack.node.scopes.includes(parameter.stack));
     const secrets = ['{{resolve:secretsmanager', '{{resolve:ssm-secure', ...hidden.map(({ value }) => textOf(value))];
     if (!secrets.some((it) => textOf(sql).includes(it))) return [];
-    return ['sql contains a secret, which would be stored as plain text: remove it, and set passwords outside the deployment'];
+    return [
+      'sql contains a secret, which would be stored as plain text: write role names literally, and set passwords outside the deployment',
+    ];
   };
   scope.node.addValidation({ validate });
 }
