@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 31.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 32.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. docs/reference/schema.md explains each
 -- table and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -2005,6 +2005,8 @@ BEGIN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF is_done AND $3 = '' AND $4 IS NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'pass the result that the call returns, or if that is an empty string, also pass the kind text';
     ELSIF $4 NOT IN ('text', 'json') THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN

@@ -325,7 +325,11 @@ async fn a_mistaken_result_is_refused() {
         ("--replace --result VALUE", "placeholder"),
         ("", "--result-json null for nothing"),
         ("--replace", "--result"),
-        ("--replace --result=", "not empty"),
+        (&format!("{RUNNING} --replace --result="), "one call"),
+        (
+            &format!("{RUNNING} --replace --result-json null"),
+            "one call",
+        ),
         (&format!("{RUNNING} --result ch_1"), "one call"),
     ] {
         let line = format!("calls done {ENDED} {arguments} --yes");
@@ -352,6 +356,7 @@ async fn a_missing_result_is_supplied_and_only_replace_overwrites_one() {
         ("--result ch_2", 3, "--replace", "ch_1"),
         ("--replace --result ch_2 --dry-run", 0, "OVERWRITES", "ch_1"),
         (&format!("--replace --result {long}"), 0, "order-7", &long),
+        ("--replace --result=", 0, "was replaced", ""),
     ] {
         let line = format!("calls done {ENDED} --yes {arguments}");
         let words: Vec<_> = line.split_whitespace().collect();

@@ -150,6 +150,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "result cursor",
         include_str!("../../migrations/0031_result_cursor.sql"),
     ),
+    (
+        32,
+        "required result",
+        include_str!("../../migrations/0032_required_result.sql"),
+    ),
 ];
 
 /// The schema version that this build migrates to.
@@ -168,7 +173,7 @@ pub(crate) fn missing_migrations(version: i64) -> impl Iterator<Item = String> {
 /// definition of each function wins. Add every new migration that replaces a function to this list.
 const REPEATABLE_MIGRATIONS: &[i64] = &[
     3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28,
-    29, 30, 31,
+    29, 30, 31, 32,
 ];
 
 /// Returns the SQL that [`migrate`](crate::migrate()) runs, as a script for `psql`. The script is

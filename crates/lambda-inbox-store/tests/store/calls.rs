@@ -110,6 +110,7 @@ async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
     call(connection, &begin("old", SECOND, 0)).await;
     for (arguments, expected) in [
         ("NULL", "22023"),
+        ("true", "22023"),
         ("true, NULL", "22023"),
         ("false, 'ch_1'", "22023"),
         ("true, repeat('x', 256 * 1024 + 1)", "22023"),
@@ -235,7 +236,7 @@ async fn results_expire_one_retention_after_their_last_use_in_both_layouts() {
             add(&mut world, consumer, id, days_unused).await;
         }
         call(&mut world.connection, &begin("returned", FIRST, 0)).await;
-        let resolve = "SELECT lambda_inbox.resolve_call(attempt, true) FROM lambda_inbox.inbox_call WHERE id = 'resolved'";
+        let resolve = "SELECT lambda_inbox.resolve_call(attempt, true, '', 'text') FROM lambda_inbox.inbox_call WHERE id = 'resolved'";
         world.run(resolve).await;
         let parked = "INSERT INTO lambda_inbox.inbox_parked (id, consumer, status, source, reason, failures, first_failed_at, record) \
                       VALUES (gen_random_uuid(), 'stream', 'parked', 'kafka:orders', '', 1, now() - interval '40 days', '')";
@@ -285,7 +286,7 @@ async fn no_function_reads_more_because_the_table_has_grown() {
         "unknown_calls('shop', NULL, 100)".to_owned(),
         "unknown_calls('other', NULL, 100)".to_owned(),
         format!("unknown_calls(NULL, '{SECOND}', 100)"),
-        format!("resolve_call('{SECOND}', true)"),
+        format!("resolve_call('{SECOND}', true, 'ok')"),
         "delete_results('{shop}', now(), false, 100, NULL)".to_owned(),
         "delete_results(NULL, now() - interval '1 day', false, 100, NULL)".to_owned(),
     ];

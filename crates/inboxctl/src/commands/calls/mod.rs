@@ -40,7 +40,7 @@ If a call has a `check`, the next delivery runs it, and repeats the call if it f
      `check` can miss a call that succeeded. Resume when the service has caught up.
   2. Redrive the message, or retry the parked record.
 
-If the log says \"is unknown, so it was not repeated\", or the `check` keeps failing,
+If the handler's code has no `check` for the call, or the `check` keeps failing,
 look up the call's ID in the service, and then run:
   inboxctl calls done ATTEMPT --result VALUE   if the service has acted (--result-json for an object)
   inboxctl calls not-done ATTEMPT...           if it certainly has not

@@ -96,11 +96,12 @@ impl Resolution {
                 "VALUE is a placeholder: pass what the call returns, such as the charge's ID"
             }
             None if matches!(self, Self::Done { .. }) => {
-                "say what the call returns: --result VALUE for a string, which may be '', \
-                 --result-json JSON for another value, or --result-json null for nothing"
+                "say what the call returns: --result VALUE for a string, which may be '' and is \
+                 what Rust's `once` needs, --result-json JSON for another value, or \
+                 --result-json null for nothing"
             }
-            Some("") if matches!(self, Self::Done { replace: true, .. }) => {
-                "--replace requires a result that is not empty"
+            Some(_) if matches!(self, Self::Done { replace: true, .. }) && attempts.len() > 1 => {
+                "--replace overwrites the result of one call: run the command once for each attempt"
             }
             Some(result) if !matches!(result, "" | "null") && attempts.len() > 1 => {
                 "a result belongs to one call: run the command once for each attempt"
