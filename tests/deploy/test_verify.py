@@ -541,3 +541,8 @@ class Verify(unittest.TestCase):
         self.verify(0)
         self.assertEqual(self.warnings, [])
         self.assertNotIn("reach nobody", self.said)
+
+        aws("sns").delete_topic(TopicArn=tickets)
+        self.verify(1)
+        self.assertIn("The alarms' topic does not exist.", self.said)
+        self.assertIn(f"create-topic --region eu-central-1 --name '{self.name}-tickets'", self.said)

@@ -19,6 +19,8 @@ pub(crate) struct Topic {
     /// The number of confirmed subscriptions. It is unknown for a topic in a file, because
     /// subscriptions can be created elsewhere.
     pub(crate) subscriptions: Option<u64>,
+    /// Whether SNS has reported that the topic does not exist.
+    pub(crate) is_missing: bool,
 }
 
 impl Topic {

@@ -35,15 +35,23 @@ pub(super) fn check(deployment: &Deployment, deployments: &[Deployment]) -> Vec<
 fn no_subscription(topic: &Topic) -> Option<Finding> {
     let arn = &topic.arn;
     let region = arn.split(':').nth(3)?;
-    (topic.subscriptions? == 0).then(|| Finding {
+    let (seen, create) = if topic.is_missing {
+        let name = shell_quote(&topic.name);
+        let create = format!("aws sns create-topic --region {region} --name {name}\n");
+        ("The alarms' topic does not exist.", create)
+    } else {
+        let seen = "The alarms' topic has no confirmed subscription.";
+        (seen, String::new())
+    };
+    (topic.is_missing || topic.subscriptions? == 0).then(|| Finding {
         severity: Severity::Note,
         code: NO_SUBSCRIPTION,
         subject: topic.name.clone(),
         location: topic.declaration.locate(""),
-        seen: "The alarms' topic has no confirmed subscription.".to_owned(),
+        seen: seen.to_owned(),
         why: "Nobody receives its notifications.".to_owned(),
         fix: format!(
-            "aws sns subscribe --region {region} --topic-arn {arn} --protocol email --notification-endpoint ADDRESS\n\
+            "{create}aws sns subscribe --region {region} --topic-arn {arn} --protocol email --notification-endpoint ADDRESS\n\
              # Then open the link in the confirmation email."
         ),
     })

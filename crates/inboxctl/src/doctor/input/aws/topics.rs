@@ -13,9 +13,20 @@ impl AccountReader {
             let name = arn.rsplit(':').next().unwrap_or_default().to_owned();
             let mut attributes = match sns.get_topic_attributes().topic_arn(&arn).send().await {
                 Ok(output) => output.attributes.unwrap_or_default(),
+                Err(error) if error.code() == Some("NotFound") => {
+                    self.deployment.alarm_topics.push(Topic {
+                        name,
+                        arn,
+                        is_missing: true,
+                        ..Topic::default()
+                    });
+                    continue;
+                }
                 Err(error) => {
                     let code = error.code().unwrap_or("no response");
-                    self.deployment.not_checked.push(format!("the alarms' topic {name}: {code}; check that it exists, and allow sns:GetTopicAttributes"));
+                    self.deployment.not_checked.push(format!(
+                        "the alarms' topic {name}: {code}; allow sns:GetTopicAttributes"
+                    ));
                     continue;
                 }
             };
