@@ -72,6 +72,7 @@ def _failing_commits(key: str) -> Iterator[None]:
     import psycopg
     from psycopg.sql import SQL, Identifier
 
+    # `join` recognizes this prefix, and doesn't fire the trigger when the application commits a transaction of its own.
     name = Identifier(f"fail_commit_{uuid.uuid4().hex}")
     function = SQL("CREATE FUNCTION {}() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'failed on purpose by --fail-commit'; END$$")
     trigger = SQL(

@@ -150,6 +150,23 @@ for (const name of JOINING) {
   });
 }
 
+test('the trigger of a stack test waits for the real COMMIT', async (t) => {
+  await shop.pool.query(`
+    CREATE FUNCTION fail_commit_1() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'on purpose'; END$$;
+    CREATE CONSTRAINT TRIGGER fail_commit_1 AFTER INSERT ON lambda_inbox.inbox INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fail_commit_1()`);
+  t.after(() => shop.pool.query('DROP FUNCTION fail_commit_1 CASCADE'));
+  const { joinable, run, transaction } = await service(t, 'pg');
+  const committed = [];
+  const handler = joined(joinable).handler(async () => {
+    for (const id of ['first', 'second']) {
+      await transaction((own) => run(insert(id), own));
+      committed.push(id);
+    }
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
+  assert.deepEqual([committed, await shop.booked()], [['first', 'second'], []]);
+});
+
 test("the rows of tx may be incomplete at the code's COMMIT", async (t) => {
   await createFamily(t);
   const { db, run, transaction } = await service(t, 'pg');

@@ -192,6 +192,22 @@ class Errors(Existing):
                 self.assert_stored(self.handle(db, handler, join=True), "bc")
                 self.tearDown()
 
+    def test_the_trigger_of_a_stack_test_waits_for_the_real_commit(self):
+        def handler(message):
+            for id in "ab":
+                transaction(db, put(id))
+                committed.append(id)
+
+        self.database.connection.execute(
+            "CREATE FUNCTION fail_commit_1() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'on purpose'; END$$; "
+            "CREATE CONSTRAINT TRIGGER fail_commit_1 AFTER INSERT ON lambda_inbox.inbox INITIALLY DEFERRED "
+            "FOR EACH ROW EXECUTE FUNCTION fail_commit_1()"
+        )
+        self.addCleanup(self.database.connection.execute, "DROP FUNCTION fail_commit_1 CASCADE")
+        committed = []
+        seen = self.handle(db := self.engine(), handler, join=True)
+        self.assertEqual((seen.outcomes, seen.rows, committed), (["failed"], [], ["a", "b"]))
+
     def test_set_constraints_ends_with_its_transaction(self):
         def handler(message):
             twice = "INSERT INTO slot VALUES (1), (1)"

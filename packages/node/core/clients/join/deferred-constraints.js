@@ -3,7 +3,10 @@
 // Checks the user's deferred constraints at the COMMIT of a joined transaction. We name each constraint, because SET CONSTRAINTS ALL
 // would also fire the inbox's own triggers, which must wait for the real COMMIT.
 
-const IS_USERS = "tgdeferrable AND proname NOT IN ('refuse_other_commits', 'flush_published', 'place_published', 'commit_in_two_phases')";
+// The trigger of `inbox-stack send --fail-commit` waits too, or a stack test would miss the writes after the first joined commit.
+const IS_USERS =
+  "tgdeferrable AND proname NOT IN ('refuse_other_commits', 'flush_published', 'place_published', 'commit_in_two_phases') " +
+  "AND NOT starts_with(proname, 'fail_commit_')";
 
 /** Returns a row if the database has a deferrable constraint other than the inbox's own. */
 const FIND_DEFERRABLE_SQL = `SELECT FROM pg_trigger JOIN pg_proc ON pg_proc.oid = tgfoid WHERE ${IS_USERS} LIMIT 1`;

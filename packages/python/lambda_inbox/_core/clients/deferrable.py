@@ -7,7 +7,11 @@ from weakref import WeakKeyDictionary
 has_deferrable: WeakKeyDictionary[Any, bool] = WeakKeyDictionary()
 
 # The inbox's own constraint triggers must fire only at the real COMMIT, which is why we never send SET CONSTRAINTS ALL.
-IS_THEIRS = "tgdeferrable AND proname NOT IN ('refuse_other_commits', 'flush_published', 'place_published', 'commit_in_two_phases')"
+# So must the trigger of `inbox-stack send --fail-commit`, or a stack test would miss the writes after the first joined commit.
+IS_THEIRS = (
+    "tgdeferrable AND proname NOT IN ('refuse_other_commits', 'flush_published', 'place_published', 'commit_in_two_phases') "
+    "AND NOT starts_with(proname, 'fail_commit_')"
+)
 
 HAS_DEFERRABLE = f"CAST(EXISTS (SELECT FROM pg_trigger JOIN pg_proc ON pg_proc.oid = tgfoid WHERE {IS_THEIRS}) AS text)"
 
