@@ -11,7 +11,8 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 /// Installs a `tracing` subscriber that writes JSON lines to standard output, unless the process
 /// already has one. The level is read from `AWS_LAMBDA_LOG_LEVEL` or else from `RUST_LOG`, and
-/// defaults to `info`. [`run`](crate::run) calls this.
+/// defaults to `info`. A filter such as `shop=debug` keeps other crates' warnings, unless it has a
+/// level for them, as in `error,shop=debug`. [`run`](crate::run) calls this.
 ///
 /// With this subscriber, the inbox also warns once if a handler writes through an sqlx connection
 /// other than the one that it was given. To get that warning with a subscriber of your own, add
@@ -82,16 +83,15 @@ fn subscriber(level: &str) -> impl Subscriber + Send + Sync + use<> {
 
 /// Converts a log level into filter directives.
 ///
-/// `tracing` treats an unknown word as a module name, and then logs nothing from other modules. So
-/// this function translates the level names that Lambda and other languages use, and keeps warnings
-/// enabled for any other single word.
+/// If a filter names only modules, `tracing` logs nothing from any other, which would hide failed
+/// messages. It also treats an unknown word as a module. So this function translates the level names
+/// that Lambda and other languages use, and keeps warnings enabled unless the filter has a level.
 fn filter_directives(level: &str) -> String {
+    let is_level = |part: &str| !part.is_empty() && part.parse::<LevelFilter>().is_ok();
     match &*level.to_ascii_lowercase() {
         "fatal" | "critical" => "error".to_owned(),
         "warning" => "warn".to_owned(),
-        word if word.contains([',', '=']) || word.parse::<LevelFilter>().is_ok() => {
-            level.to_owned()
-        }
+        filter if filter.split(',').any(is_level) => level.to_owned(),
         _ => format!("warn,{level}"),
     }
 }
@@ -143,10 +143,14 @@ mod tests {
     }
 
     #[test]
-    fn a_level_that_tracing_does_not_know_keeps_the_warnings() {
+    fn a_filter_without_a_known_level_keeps_the_warnings() {
         for (level, warns) in [
             ("WARNING", true),
             ("verbose", true),
+            ("shop=info", true),
+            ("shop=info,sqlx=debug,", true),
+            ("shop=info,error", false),
+            ("lambda_inbox=off", false),
             ("fatal", false),
             ("off", false),
         ] {
