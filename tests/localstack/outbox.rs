@@ -234,7 +234,7 @@ async fn a_sender_that_dies_before_it_notes_what_it_has_sent_books_nothing_twice
     let mut world = World::new(false).await;
     world.publish(["a", "b"]).await;
     let (proxy, mut dying) = world.proxy().await;
-    let killed = proxy.cut_before(b"clock_timestamp()");
+    let killed = proxy.cut_before(b"note_sent(");
     send(&mut dying).await.unwrap_err();
     assert!(killed.fired());
     drop(dying);
@@ -262,7 +262,7 @@ async fn two_senders_of_which_one_dies_keep_the_order_of_each_group() {
         }
     }
     let (proxy, mut dying) = world.proxy().await;
-    let killed = proxy.cut_before(b"clock_timestamp()");
+    let killed = proxy.cut_before(b"note_sent(");
     let (died, _) = tokio::join!(send(&mut dying), world.relay());
     drop(dying);
     while world.relay().await.sent > 0 || unsent(&mut world.connection).await > 0 {}
