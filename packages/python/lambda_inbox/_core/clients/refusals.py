@@ -31,5 +31,6 @@ def refuse_unsafe(db: Any) -> None:
         # A copy from its parameters would lack what the user has set on it, such as a role or a search path.
         raise Unusable(
             "a single connection cannot be replaced after it has died, or after its handler was stopped: call create_inbox with a pool, "
-            "or a function that connects, such as `connect` from lambda_inbox.connect, or `lambda: asyncpg.connect(url, ssl=True)`"
+            "or a function that connects, such as `connect` from lambda_inbox.connect, or `lambda: asyncpg.connect(url)` "
+            "with sslmode=verify-full and sslrootcert in a remote server's URL"
         )
