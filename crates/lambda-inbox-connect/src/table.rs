@@ -126,13 +126,13 @@ table! {
         /// private data.
         FAILURE_LOG = "LAMBDA_INBOX_FAILURE_LOG", SWITCH, default: "off";
         /// Waits for commits to be flushed to disk once per batch, instead of once per message.
-        /// Read [One flush](../guide/rust.md#options-for-high-volumes) first.
+        /// Read [Options for high volumes](../guide/rust.md#options-for-high-volumes) first.
         ONE_FLUSH = "LAMBDA_INBOX_ONE_FLUSH", SWITCH, default: "off";
         /// How long a [stream or broker record](../guide/other-sources.md) may keep failing before
-        /// it is parked (set aside for an operator).
+        /// it is set aside in the database.
         PARK_AFTER_S = "LAMBDA_INBOX_PARK_AFTER_S", NUMBER, default: "300";
         /// Whether later records in a group may overtake a record that keeps failing. See
-        /// [Preserving order](../guide/other-sources.md#ordering).
+        /// [Ordering](../guide/other-sources.md#ordering).
         OVERTAKE = "LAMBDA_INBOX_OVERTAKE", SWITCH, default: "off";
     }
     "DynamoDB and Redis" {
@@ -178,9 +178,9 @@ table! {
         STREAMS = "LAMBDA_INBOX_STREAMS", Text("ARNs of Kinesis or DynamoDB streams");
         /// How long the source can redeliver a message, which for SQS includes the DLQ. The prune
         /// refuses to run with a shorter key retention. Rust also accepts
-        /// `[consumer=]duration,...`. If an entry here or in `LAMBDA_INBOX_STREAMS` has no
-        /// `consumer=`, the Rust prune no longer assumes an SQS queue with a 14-day retention, so
-        /// with mixed sources, add an entry for your queues too.
+        /// `[consumer=]duration,...`. By default, the Rust prune assumes a queue that keeps messages
+        /// for 14 days. An entry without `consumer=`, here or in `LAMBDA_INBOX_STREAMS`, replaces
+        /// that assumption, so if you have both streams and queues, add an entry for the queues too.
         SOURCE_RETENTION = "LAMBDA_INBOX_SOURCE_RETENTION", DURATION;
         /// Set this to `come-back` if you redrive DLQ messages, so that the retention check
         /// includes the time that they spend in the dead-letter queue.
@@ -217,8 +217,8 @@ table! {
         /// The region to use for queues if `AWS_REGION` is unset.
         AWS_DEFAULT_REGION = "AWS_DEFAULT_REGION", Exact("a region");
         /// The invocation's trace header, if its context has none. A published message gets this
-        /// header if the incoming message has none, and otherwise only its `Lineage`, in a batch of
-        /// one.
+        /// header unless the incoming message has its own. In a batch of one, it always gets the
+        /// header's `Lineage` field.
         TRACE_ID = "_X_AMZN_TRACE_ID", Exact("a trace header");
         /// The endpoint of an emulator. Service-specific variables such as `AWS_ENDPOINT_URL_SQS`
         /// are also supported.
