@@ -138,7 +138,7 @@ class Generated(Case):
         self.assertIn('"result": "deleted"', project.run("sh localstack.sh sh send.sh"))
 
 
-class Publishing(Case):
+class GeneratedWithPublishing(Case):
     """Only the handler is edited. The template gets the destination as a parameter."""
 
     def assert_arrives(self, language, **variables):

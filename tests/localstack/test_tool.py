@@ -53,7 +53,7 @@ def handler(message, tx):
     if message.body["account"] == "crash":
         os._exit(1)
     time.sleep(12 if message.body["account"] == "slow" else 0)
-    inbox.publish(tx, os.environ["LAMBDA_INBOX_PUBLISH_TO"], {"refunded": message.body["id"]})
+    inbox.publish(tx, os.environ["PUBLISH_TO"], {"refunded": message.body["id"]})
 """
 
 
@@ -184,11 +184,7 @@ class Tool(unittest.TestCase):
         self.project.add_second_consumer("handler.handler", "refunds.handler")
         self.write("src/refunds.py", REFUNDS)
         shutil.copy(ROOT / "tests/localstack/on_the_stack.py", self.project.folder / "tests")
-        for line, addition in [
-            ("\nResources:\n", "  Receipts: { Type: AWS::SQS::Queue }\n"),
-            ("\nOutputs:\n", "  ReceiptsQueueUrl: { Value: !Ref Receipts }\n"),
-            ("\n      Variables:\n", "        LAMBDA_INBOX_PUBLISH_TO: !GetAtt Receipts.Arn\n"),
-        ]:
-            self.enterContext(self.project.edited("template.yaml", line, line + addition))
+        self.write("other/before.yaml", "Resources: { ReceiptsQueueUrl: { Type: AWS::SQS::Queue, Properties: { QueueName: receipts } } }")
+        options = "--before other/before.yaml --parameter PublishTo=arn:aws:sqs:eu-central-1:000000000000:receipts"
         with self.project.edited("template.yaml", "maxReceiveCount: 22", "maxReceiveCount: 6"):
-            self.assertIn("4 passed", self.project.run("sh localstack.sh pytest tests/on_the_stack.py"))
+            self.assertIn("4 passed", self.project.run(f"sh localstack.sh {options} pytest tests/on_the_stack.py"))
