@@ -27,13 +27,13 @@ def watched_queue(name: str, **of_topic: str) -> str:
     return aws("sqs").get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
 
 
-def about_topics(queue: str) -> tuple[str, str]:
+def about_topics(queue: str, code: str = "alarm-topic-closed") -> tuple[str, str]:
     """What the doctor has found, and what it has not checked."""
     variables = {name: value for name, value in os.environ.items() if name != "DATABASE_URL"}
     report = json.loads(
         subprocess.run([Project.inboxctl, "doctor", "--json", queue], env=variables, stdout=subprocess.PIPE, check=False).stdout
     )
-    found = [it["seen"] for it in report["findings"] if it["code"] == "alarm-topic-closed"]
+    found = [it["seen"] for it in report["findings"] if it["code"] == code]
     return "".join(found), "".join(it for it in report["not_checked"] if "topic" in it)
 
 
@@ -45,9 +45,11 @@ class Topics(unittest.TestCase):
         self.assertEqual(about_topics(watched_queue("default-policy")), ("", ""))
 
     def test_what_cannot_be_read_is_no_finding(self):
+        found, not_checked = about_topics(watched_queue("own-key", KmsMasterKeyId="alias/team"))
+        self.assertEqual(found, "")
+        self.assertIn("the key of", not_checked)
+
+    def test_a_deleted_topic_is_a_finding(self):
         gone = watched_queue("topic-gone")
         aws("sns").delete_topic(TopicArn=gone.replace(":sqs:", ":sns:"))
-        for queue, said in (gone, "NotFound"), (watched_queue("own-key", KmsMasterKeyId="alias/team"), "the key of"):
-            found, not_checked = about_topics(queue)
-            self.assertEqual(found, "")
-            self.assertIn(said, not_checked)
+        self.assertEqual(about_topics(gone, "alarm-topic-unsubscribed"), ("The alarms' topic does not exist.", ""))

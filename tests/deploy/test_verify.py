@@ -77,7 +77,8 @@ class Verify(unittest.TestCase):
         """A sound deployment. The emulator takes an access key of twelve digits for the account."""
         self.language, self.account, self.name = language, account, f"verify-{secrets.token_hex(4)}"
         session = functools.partial(boto3.client, aws_access_key_id=account, aws_secret_access_key="test")
-        self.functions, self.sqs, self.cloudwatch = map(session if int(account) else aws, ("lambda", "sqs", "cloudwatch"))
+        client = session if int(account) else aws
+        self.functions, self.sqs, self.sns, self.cloudwatch = map(client, ("lambda", "sqs", "sns", "cloudwatch"))
         self.database = Database(self.name, self.addCleanup)
         self.inboxctl("migrate", "--yes", DATABASE_URL=self.database.url, **variables).check_returncode()
         self.database.query("CREATE TABLE seen (what text)")
@@ -484,6 +485,7 @@ class Verify(unittest.TestCase):
         self.cloudwatch.put_metric_data(Namespace="lambda-inbox", MetricData=[metric])
         rule = {"Statistic": "Sum", "Period": 60, "EvaluationPeriods": 1, "Threshold": 0, "ComparisonOperator": "GreaterThanThreshold"}
         watched = {"Namespace": "lambda-inbox", "MetricName": "lambda_inbox.inbox.outages", "Dimensions": function}
+        self.sns.subscribe(TopicArn=self.sns.create_topic(Name="pager")["TopicArn"], Protocol="sqs", Endpoint=f"{self.queue_arn}-pager")
         for action, options, fires in ("sns", [], False), ("lambda", ["--alarm"], False), ("sns", ["--alarm"], True):
             actions = [f"arn:aws:{action}:eu-central-1:111122223333:pager"]
             self.cloudwatch.put_metric_alarm(AlarmName=self.name, AlarmActions=actions, **watched, **rule)
