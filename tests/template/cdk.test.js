@@ -131,6 +131,9 @@ test('a mapping without the flag is recognized in any form, and named in a warni
   for (const [add, expected] of [
     [(stack, name) => mapping(stack, name, { functionResponseTypes: [] }), undefined],
     [(stack, name) => mapping(stack, name, { functionResponseTypes: flag }).addPropertyDeletionOverride('FunctionResponseTypes'), undefined],
+    [(stack, name) => mapping(stack, name, { startingPosition: cdk.Aws.NO_VALUE }), undefined],
+    [(stack, name) => mapping(stack, name, { startingPosition: new cdk.CfnParameter(stack, 'Position').valueAsString }), 'on'],
+    [(stack, name) => mapping(stack, name, { functionResponseTypes: cdk.Lazy.list({ produce: () => flag }) }), 'on'],
     [(stack, name) => plain(stack, { FunctionName: name }), undefined],
     [(stack, name) => plain(stack, { FunctionName: name, FunctionResponseTypes: flag }), 'on'],
     [(stack, name) => mapping(stack, name).addPropertyOverride('FunctionResponseTypes', flag), 'on'],
@@ -143,6 +146,23 @@ test('a mapping without the flag is recognized in any form, and named in a warni
     const { of, warnings } = synthesise(inbox);
     assert.equal(of(payments).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, expected, `${add}`);
     assert.equal(/Shop\/Refunds lacks ReportBatchItemFailures/.test(warnings), !expected, `${add}`);
+  }
+});
+
+test("the function's own variable is refused if one of its mappings lacks the flag", () => {
+  for (const [value, targetOf, refused] of [
+    ['on', (payments) => payments, true],
+    ['True', (payments) => payments.addAlias('live'), true],
+    ['off', (payments) => payments, false],
+    ['on', (payments) => newFunction(payments.stack), false],
+    ['on', (payments) => lambda.Function.fromFunctionName(payments.stack, 'Imported', 'refunds'), false],
+  ]) {
+    const stack = newStack();
+    const payments = newFunction(stack, { environment: { LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: value } });
+    const inbox = consume(stack, { function: payments });
+    new lambda.EventSourceMapping(stack, 'Refunds', { target: targetOf(payments), eventSourceArn: arn('sqs', 'refunds') });
+    if (refused) assert.throws(() => synthesise(inbox), /Shop\/Refunds.* would delete that queue's failed messages/);
+    else assert.doesNotMatch(synthesise(inbox).warnings, /lacks ReportBatchItemFailures/);
   }
 });
 

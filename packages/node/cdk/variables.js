@@ -38,19 +38,33 @@ function declareBatchItemFailures(target) {
  * @type {(target: IFunction) => CfnResource[]}
  */
 function mappingsWithoutTheFlag(target) {
-  const constructs = target.node.root.node.findAll();
-  const own = resourceOf(unqualified(target));
-  const otherNames = constructs.flatMap((it) => {
-    if (it instanceof CfnFunction) return it === own ? [] : [it.ref, it.attrArn];
-    if (!(it instanceof FunctionBase) || [own, undefined].includes(resourceOf(unqualified(it)))) return [];
-    return [it.functionName, it.functionArn];
-  });
-  return constructs
+  return target.node.root.node
+    .findAll()
     .filter((it) => CfnResource.isCfnResource(it))
     .filter((it) => it.cfnResourceType === CfnEventSourceMapping.CFN_RESOURCE_TYPE_NAME)
-    .filter((it) => !propertyOf(it, 'StartingPosition') && !propertyOf(it, 'Queues'))
-    .filter((it) => ![propertyOf(it, 'FunctionResponseTypes')].flat().includes('ReportBatchItemFailures'))
-    .filter((it) => !otherNames.includes(String(propertyOf(it, 'FunctionName'))));
+    .filter((it) => !alwaysHas(it, 'StartingPosition') && !alwaysHas(it, 'Queues'))
+    .filter((it) => ![it.stack.resolve(propertyOf(it, 'FunctionResponseTypes'))].flat().includes('ReportBatchItemFailures'))
+    .filter((it) => [resourceOf(unqualified(target)), undefined].includes(functionOf(it)));
+}
+
+/** @type {(mapping: CfnResource, name: string) => boolean} */
+function alwaysHas(mapping, name) {
+  const value = mapping.stack.resolve(propertyOf(mapping, name));
+  return Boolean(value) && !JSON.stringify(value).includes('AWS::NoValue');
+}
+
+/**
+ * The function that a mapping invokes. Undefined unless the mapping refers to one that the app creates.
+ * @type {(mapping: CfnResource) => CfnResource | undefined}
+ */
+function functionOf(mapping) {
+  const name = String(propertyOf(mapping, 'FunctionName'));
+  for (const it of mapping.node.root.node.findAll()) {
+    if (it instanceof CfnFunction && [it.ref, it.attrArn].includes(name)) return it;
+    const resource = it instanceof FunctionBase && [it.functionName, it.functionArn].includes(name) && resourceOf(unqualified(it));
+    if (resource) return resource;
+  }
+  return undefined;
 }
 
 /** @type {import('./checks.js').Rule} */
@@ -58,12 +72,19 @@ function* batchItemFailures({ props }) {
   if (!props.queue) return;
   const consumer = unqualified(props.function);
   if (!resourceOf(consumer)) return yield { unknown: `whether the function has ${REPORTS_FAILURES}=on` };
-  if (variablesOf(consumer)[REPORTS_FAILURES]) return;
+  const value = variablesOf(consumer)[REPORTS_FAILURES];
   for (const mapping of mappingsWithoutTheFlag(props.function)) {
-    const warning =
-      `${mapping.node.path} lacks ReportBatchItemFailures and may invoke the function, so one failed message will retry its whole batch. ` +
-      `Set reportBatchItemFailures on that mapping. If it invokes another function, set ${REPORTS_FAILURES} to "on" for this one instead.`;
-    yield { code: 'whole-batch-retried', warning };
+    if (!value) {
+      const warning =
+        `${mapping.node.path} lacks ReportBatchItemFailures and may invoke the function, so one failed message will retry its whole batch. ` +
+        `Set reportBatchItemFailures on that mapping. If it invokes another function, set ${REPORTS_FAILURES} to "on" for this one instead.`;
+      yield { code: 'whole-batch-retried', warning };
+    } else if (/^(on|true|yes|1)$/i.test(value) && functionOf(mapping)) {
+      const error =
+        `${mapping.node.path} lacks ReportBatchItemFailures, but the function has ${REPORTS_FAILURES}=on, so Lambda would delete that ` +
+        `queue's failed messages. Set reportBatchItemFailures on that mapping.`;
+      yield { error };
+    }
   }
 }
 
