@@ -99,7 +99,8 @@ async fn a_server_that_is_read_only_by_default_from_now_on_stops_a_warm_function
     ] {
         sqlx::raw_sql(sql).execute(&mut admin).await.unwrap();
     }
-    while setting(&mut admin).await != "on" {
+    // Postgres signals its sessions one by one. A new session has the setting only after all have been signalled.
+    while setting(&mut world.admin().await).await != "on" {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
 
