@@ -89,7 +89,10 @@ fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
                     Kind::Bulk { .. } => messages.len(),
                     Kind::PerMessage { .. } | Kind::Statement => 1,
                 };
-                messages.chunks_mut(handlers).for_each(forget_nothing);
+                for handler in messages.chunks_mut(handlers) {
+                    forget_nothing(handler);
+                    stay_read_only(handler);
+                }
                 Case {
                     source: None,
                     bad_releases: None,
@@ -130,6 +133,19 @@ fn forget_nothing(handler: &mut [Sent]) {
         handler
             .iter_mut()
             .for_each(|sent| drop_forgotten(&mut sent.program.steps));
+    }
+}
+
+/// A handler that ends the inbox's transaction and then runs `RESET ALL` makes its session writable again, so its next write
+/// commits by itself. `Handler` documents that limit, and no generated handler does both.
+fn stay_read_only(handler: &mut [Sent]) {
+    if handler
+        .iter()
+        .any(|sent| any_step(&sent.program.steps, &Step::ends_the_transaction))
+    {
+        for sent in handler {
+            remove(&mut sent.program.steps, &Step::resets_settings);
+        }
     }
 }
 

@@ -136,6 +136,15 @@ impl Step {
             || matches!(self, Self::Sql(act, _) if act.name == "advisory-lock")
     }
 
+    pub(crate) fn ends_the_transaction(&self) -> bool {
+        self.sql()
+            .is_some_and(|sql| sql.starts_with("COMMIT") || sql.starts_with("ROLLBACK"))
+    }
+
+    pub(crate) fn resets_settings(&self) -> bool {
+        self.sql() == Some("RESET ALL")
+    }
+
     /// Its SQL text, if it is nothing but that.
     pub(crate) fn sql(&self) -> Option<&'static str> {
         if let Self::Sql(act, _) = self {
