@@ -154,8 +154,5 @@ class Pages(unittest.TestCase):
             self.assertEqual(top.get(field), package.get(field), field)
         for field in "main", "types", "bin":
             self.assertEqual(top[field], f"packages/node/{package[field]}")
-        for name, file in package["exports"].items():
-            if "*" not in name:
-                # From git, an inner file has the longer path.
-                path = name.replace("./", "./packages/node/") if file.startswith("./core/") else name
-                self.assertEqual(top["exports"][path], file.replace("./", "./packages/node/"))
+        modules = {name: file.replace("./", "./packages/node/") for name, file in package["exports"].items()}
+        self.assertEqual(top["exports"], modules | {"./package.json": "./package.json"})
