@@ -160,8 +160,8 @@ Parameters:
     MaxValue: 1000
     Default: 10
     Description: >-
-      The maximum number of concurrent invocations for SQS. Other sources can run one per shard. Each invocation uses two database
-      connections.
+      The maximum number of concurrent invocations for SQS. Other sources can run one per shard. By default, each invocation uses one
+      database connection.
     ConstraintDescription: >-
       must be from 2 to 1000, the range that Lambda allows; to process one message at a time, use a FIFO queue with a single message
       group

@@ -55,6 +55,8 @@ SELECT message_id, processed_at FROM lambda_inbox.inbox WHERE consumer = 'paymen
 -- ## Record a call
 -- Marks a call as done, by its consumer, name and ID, which `inboxctl calls not-done` prints. If the result isn't a string, write its
 -- JSON, and replace 'text' with 'json'.
+-- This never overwrites a result. If the call is already done, use lambda_inbox.replace_result('ATTEMPT', 'THE_RESULT', true) instead,
+-- and add kind => 'json' for JSON.
 -- test: restore-record-call
 SELECT lambda_inbox.end_call('payments', 'charge', 'order-7', gen_random_uuid(), convert_to('THE_RESULT', 'UTF8'), 'text');
 

@@ -1,4 +1,7 @@
 //! A wrapper that reads each event before the inbox does.
+//!
+//! It needs tower's `util` feature. Start it with
+//! `lambda_inbox::run(service_fn(move |event| route(event, service.clone()))).await`.
 
 use lambda_inbox::aws_lambda_events::sqs::SqsBatchResponse;
 use lambda_inbox::lambda_runtime::LambdaEvent;

@@ -33,7 +33,8 @@ export interface InboxConsumerProps {
 
   /**
    * The SQS queue to read, standard or FIFO. Set exactly one of `queue`, `stream` and `table`. If you import an encrypted queue, import
-   * its KMS key with it (`Queue.fromQueueAttributes`), so that the construct can grant `kms:Decrypt`.
+   * its KMS key with it (`Queue.fromQueueAttributes`), so that the construct can grant `kms:Decrypt`. It does not change the key's
+   * policy, which must let the account's IAM policies grant access, as it does by default.
    */
   readonly queue?: IQueue;
   /**

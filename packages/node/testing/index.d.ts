@@ -48,6 +48,9 @@ export function deliverTwice(handler: LambdaFunction, event: object, options?: C
 /**
  * Like `deliverTwice`, but the first delivery is rolled back after your handler has run, as if the function had crashed. Use it to find
  * writes outside of the transaction, which happen twice. It does not work with `onceOnRedis`.
+ *
+ * It also catches an `exactlyOnce` handler that writes after committing its claim. That check needs a client that is based on
+ * node-postgres, so it misses such a write with postgres.js.
  */
 export function deliverWithFailure(handler: LambdaFunction, event: object, options?: ContextOptions): Promise<Result[]>;
 

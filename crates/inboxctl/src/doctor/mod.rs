@@ -76,7 +76,9 @@ It checks the table in each function's LAMBDA_INBOX_DYNAMODB_TABLE. If that vari
 
 It works for any function that reads a queue, stream or broker, even without lambda-inbox. Only a deployed function shows a mapping that cannot reach its source, readers in other stacks, or an alarm topic without subscribers. Only templates show that a stream's DynamoDB table is global or feeds Kinesis. For the Serverless Framework, pass .serverless/cloudformation-template-update-stack.json.
 
-It cannot see broker settings, options in your code, the prune's schedule, misspelled variables in templates, destinations that the outbox relay lacks, or the extra connection that `once` opens in Rust. It ignores metric math alarms, and Condition and Deny in policies. It checks database privileges only for the roles in LAMBDA_INBOX_CONSUMER_ROLES, which defaults to lambda_inbox_consumer. It refuses files that are nested more than 128 levels deep, YAML aliases that copy more than 8 MiB, and templates that expand to more than 32 MiB.
+It cannot see broker settings, options in your code, the prune's schedule, misspelled variables in templates, destinations that the outbox relay lacks, or the extra connection that `once` opens in Rust. It ignores metric math alarms, and Condition and Deny in policies. It refuses files that are nested more than 128 levels deep, YAML aliases that copy more than 8 MiB, and templates that expand to more than 32 MiB.
+
+It checks a consumer's database privileges only for the roles in LAMBDA_INBOX_CONSUMER_ROLES. The default is lambda_inbox_consumer (SCHEMA_consumer in another schema), which is skipped if it has privileges only in other databases. To check row-level security, run the doctor as the prune's role, unless LAMBDA_INBOX_PRUNE_ROLE has set up that role. If the server's configuration sets the default isolation level, run it as a role that does not override that level, or it misses role-isolation-weaker.
 
 A Terraform plan hides maxReceiveCount while the dead-letter queue is new, so check again after the apply. Set LAMBDA_INBOX_DYNAMODB_TABLE to the table's name, because an unknown id or arn hides all of the function's variables.
 

@@ -86,6 +86,8 @@ Only lambda:GetFunctionConfiguration and lambda:ListEventSourceMappings are requ
   dynamodb    DescribeTable and DescribeTimeToLive, for a key table
   kinesis     DescribeStreamSummary, if the consumer also reads a stream
 
+ListEventSourceMappings, ListFunctions, DescribeAlarms and GetMetricStatistics need the resource *. Allow the other Lambda actions on the functions that you name, and GetFunctionConfiguration also on any function that the inbox's alarms watch.
+
 Examples:
   inboxctl verify payments-function --prune payments-prune
   inboxctl verify payments-function:live --alarm --yes --json >report.json

@@ -74,7 +74,7 @@ pub struct ParkedSelection {
     /// Limit the command to this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
-    /// Select all of this consumer's eligible records.
+    /// Select all of this consumer's eligible records, from every source.
     #[cfg_attr(
         feature = "clap",
         arg(long, requires = "consumer", conflicts_with = "ids")

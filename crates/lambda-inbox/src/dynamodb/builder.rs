@@ -97,8 +97,9 @@ impl DynamoDbInboxBuilder {
         self
     }
 
-    /// Sets how long keys are kept, which must be at least the queue's retention period. The inbox
-    /// adds 12 hours, the maximum visibility timeout in SQS. The table's TTL deletes expired keys.
+    /// Sets how long keys are kept, which must be at least the queue's retention period plus that
+    /// of its dead-letter queue. The inbox adds 12 hours, the maximum visibility timeout in SQS.
+    /// The table's TTL deletes expired keys.
     pub fn retention(mut self, retention: Duration) -> Self {
         self.retention = retention;
         self

@@ -184,10 +184,11 @@ impl InboxBuilder {
         /// never sees it as processed. The last handler of a batch may be stopped earlier than
         /// usual, because time is reserved for the flush as if it were one more message.
         one_flush(one_flush: bool) => one_flush;
-        /// Sets how long a stream or broker record may keep failing before it is parked (set aside
-        /// in a table), so that its group can continue. Defaults to 300 s. The record must also
-        /// have failed three times, unless its error is permanent. If all of the consumer's records
-        /// are failing, parking stops after five records, and resumes once a record succeeds.
+        /// Sets how long a stream or broker record may keep failing before it is set aside in a
+        /// table, so that other groups can continue. Defaults to 300 s. Its own group waits for it,
+        /// unless you enable [`overtake`](Self::overtake). The record must also have failed three
+        /// times, unless its error is permanent. If all of the consumer's records are failing,
+        /// parking stops after five records, and resumes once a record succeeds.
         park_after(park_after: Duration) => park_after;
         /// Sets whether later records in a group may overtake a record that keeps failing. Defaults
         /// to `false`: that record and the rest of its group wait in the parking table, and the

@@ -76,7 +76,8 @@ impl Inbox {
     /// ```
     ///
     /// A body that cannot be deserialized into `T` makes the message poison, and the log includes
-    /// the field's name unless it is inside a tagged enum. A byte order mark is ignored.
+    /// the field's name. Inside a tagged enum or a flattened struct, it may not find the field, for
+    /// example in a body above 32 KiB. A byte order mark is ignored.
     ///
     /// Use an `Option<T>` to receive Kafka tombstones, which are otherwise parked (set aside for an
     /// operator). For DynamoDB Streams, the body is the whole record, including `eventName`. An

@@ -87,8 +87,8 @@ impl RedisInboxBuilder {
     }
 
     /// Sets how long a key is kept after its message is processed, which must be at least the
-    /// queue's retention period. The inbox adds 12 hours, the maximum visibility timeout in SQS.
-    /// Redis deletes expired keys automatically.
+    /// queue's retention period plus that of its dead-letter queue. The inbox adds 12 hours, the
+    /// maximum visibility timeout in SQS. Redis deletes expired keys automatically.
     pub fn retention(mut self, retention: Duration) -> Self {
         self.retention = retention;
         self

@@ -19,6 +19,8 @@ Tx = TypeVar("Tx")
 class Adapter(Protocol[Tx]):
     """Lets `create_inbox` use a database client that has no built-in support. An adapter must always connect to the same database.
 
+    Your `tx` must reject any query after its transaction has ended, because the inbox cannot stop a thread or task that still has it.
+
     You can add a `discard(tx)` method that closes the connection of a handler that has timed out. Without it, the connection is reused
     after the handler has ended.
     """
