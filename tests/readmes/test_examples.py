@@ -28,7 +28,8 @@ class Examples(unittest.TestCase):
         subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
         BUILDS.mkdir(parents=True, exist_ok=True)
         (clone / "target").symlink_to(BUILDS)
-        every_example = sorted(path.name for path in (clone / "examples").iterdir() if path.is_dir())
+        # The folder localstack has no commands of its own. tests/localstack runs its files.
+        every_example = sorted(path.name for path in (clone / "examples").iterdir() if path.is_dir() and path.name != "localstack")
         for name in os.environ.get("ONLY", "").split() or every_example:
             with self.subTest(name):
                 print(f"Running {name} ...", flush=True)
