@@ -57,8 +57,7 @@ class GitForWindows(unittest.TestCase):
         run(*program, "sandbox", "--stop", cwd=made)
 
     def test_each_file_has_the_same_bytes_so_inboxctl_embeds_the_same(self):
-        # Users' scripts name this link. No crate or package reads it.
-        self.assertEqual(differences(self.linux, self.windows), {"migrations"})
+        self.assertEqual(differences(self.linux, self.windows), set())
 
     def test_npm_installs_a_package_that_works(self):
         project = self.folder / "npm"

@@ -1,5 +1,5 @@
 //! A consumer's requests to the table `inbox_parked`, which tracks the failed records of streams
-//! and brokers. The rules are in `migrations/0017_blame.sql`, which the Rust, Node and Python
+//! and brokers. The rules are in `migrations/06_parking.sql`, which the Rust, Node and Python
 //! libraries share.
 //!
 //! A record is `failing` while its source still delivers it. Once the source no longer needs to

@@ -1,6 +1,6 @@
 """On tables that are older than the code needs, every form fails as an outage and stores nothing."""
 
-from support import MIGRATIONS, ROOT, Database
+from support import MIGRATION, ROOT, Database
 from support.create_inbox import SideBySide, for_each, message, with_tables
 from support.events import kinesis
 
@@ -24,8 +24,7 @@ class OutdatedTables(SideBySide):
 
         # The stored records of the dump would run too.
         function.sql("DELETE FROM lambda_inbox.inbox_parked")
-        for script in MIGRATIONS[28:]:
-            function.sql(script)
+        database.connection.execute(MIGRATION)
         for form, event in cases:
             self.assertEqual(function.invoke(event, form=form), {"batchItemFailures": []}, function.logged())
         self.assertEqual(database.one("SELECT count(*) FROM effect"), len(cases))

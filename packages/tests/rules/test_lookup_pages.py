@@ -10,7 +10,7 @@ SOURCES = {
     "TypeScript": ["packages/node/core/**/*.js", "packages/node/dynamodb/*.js", "packages/node/functions/*.js"],
     "Python": ["packages/python/lambda_inbox/**/*.py"],
     "Rust": [f"crates/lambda-inbox{suffix}/src/**/*.rs" for suffix in ("", "-connect", "-functions", "-store")],
-    "SQL": ["crates/lambda-inbox-store/schema.sql"],
+    "SQL": ["migrations/*.sql"],
 }
 # The troubleshooting page also quotes these, whose source is not in this repository.
 THIRD_PARTIES = {"Postgres", "driver", "runtime"}

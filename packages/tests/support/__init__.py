@@ -28,9 +28,10 @@ ROOT = TESTS.parents[1]
 SERVER = os.environ["DATABASE_URL"]
 # Where scripts/dev/test-packages installs what the clients need.
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
-MIGRATIONS = [file.read_text() for file in sorted((ROOT / "migrations").glob("*.sql"))]
+MIGRATION = (ROOT / "packages/python/lambda_inbox/_cli/migrate.sql").read_text()
+LATEST_VERSION = int(re.findall(r"to version (\d+)", MIGRATION)[0])
 ACCOUNT = "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL); INSERT INTO account VALUES (1, 0)"
-INBOX = ("CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT)
+INBOX = (MIGRATION, ACCOUNT)
 
 
 def is_chosen(language, client):
@@ -72,9 +73,9 @@ class Database:
         with psycopg.connect(self.server_url, autocommit=True) as server:
             server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
         self.connection = psycopg.connect(self.url, autocommit=True)
-        self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
-        version = self.one("SELECT max(version) FROM lambda_inbox.migration") if dump else 0
-        for script in [*MIGRATIONS[version:], ACCOUNT]:
+        if dump:
+            self.connection.execute(dump.read_text() + "RESET ALL")
+        for script in INBOX:
             self.connection.execute(script)
 
     def one(self, sql):

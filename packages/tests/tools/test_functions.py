@@ -11,7 +11,7 @@ import uuid
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import psycopg
-from support import MODULES, ROOT, TESTS, Database, emulator
+from support import LATEST_VERSION, MODULES, ROOT, TESTS, Database, emulator
 from support.endpoint import Endpoint
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}
@@ -20,7 +20,6 @@ NO_SERVER = "postgres://owner:hunter2@127.0.0.1:1/shop"
 PRUNE_LOCK = "SELECT pg_advisory_xact_lock(hashtextextended('lambda_inbox/prune/lambda_inbox', 0))"
 # What `inboxctl prune --function` sends if it is given no option.
 OF_INBOXCTL = {"retention": None, "retentions": {}, "failure_retention": None, "batch_rows": None, "force": None, "dry_run": False}
-LATEST = len(list((ROOT / "migrations").glob("*.sql")))
 
 
 class CloudFormation(HTTPServer):
@@ -147,10 +146,10 @@ class Functions:
     def test_a_plain_invocation_migrates_and_then_runs_the_users_scripts(self):
         table = f'"{self.schema}".own'
         options = {"sql": f"CREATE TABLE IF NOT EXISTS {table} AS SELECT '100% ?' AS id; SELECT FROM \"{self.schema}\".inbox"}
-        as_in_rust = {"schema": self.schema, "before": 0, "after": LATEST, "layout": "keyed", "partitions_created": [], "roles": []}
+        as_in_rust = {"schema": self.schema, "before": 0, "after": LATEST_VERSION, "layout": "keyed", "partitions_created": [], "roles": []}
         self.assertEqual(self.migrate(options=options), as_in_rust)
         again = self.migrate({"sql": f"UPDATE {table} SET id = id || '!'"}, options=options)
-        self.assertEqual((again["before"], self.database.one(f"SELECT id FROM {table}")), (LATEST, "100% ?!"))
+        self.assertEqual((again["before"], self.database.one(f"SELECT id FROM {table}")), (LATEST_VERSION, "100% ?!"))
 
     def test_a_script_that_fails_leaves_nothing_and_fails_the_invocation(self):
         error = self.migrate({"sql": "CREATE TABLE half (); SELECT 1 / 0"})
@@ -215,7 +214,7 @@ class Functions:
         endpoint = Endpoint(self)
         variables = {"DATABASE_URL": endpoint.url(self.database.url)}
         endpoint.refusals = [None, "57P03"]
-        self.assertEqual(self.invoke("migrate", {}, environment=variables)["after"], LATEST)
+        self.assertEqual(self.invoke("migrate", {}, environment=variables)["after"], LATEST_VERSION)
         endpoint.refusals = ["57P03"] * 100
         self.assertIn("is starting up", self.migrate(environment=variables, seconds=8))
         endpoint.refusals = ["57P03"]
@@ -268,7 +267,7 @@ class Functions:
         self.migrate(server.request("Create", ResourceProperties={"Sql": f'CREATE TABLE "{self.schema}".own ()'}))
         self.migrate(server.request("Update", PhysicalResourceId="earlier"))
         self.migrate(server.request("Delete", PhysicalResourceId="earlier"), environment={"DATABASE_URL": ""})
-        data = {"Schema": self.schema, "VersionBefore": "0", "VersionAfter": str(LATEST)}
+        data = {"Schema": self.schema, "VersionBefore": "0", "VersionAfter": str(LATEST_VERSION)}
         created = {"Status": "SUCCESS", "Reason": "done", "PhysicalResourceId": "lambda-inbox-tables", "Data": data}
         self.assertEqual(server.answers[0], created | {"StackId": "s", "RequestId": "r", "LogicalResourceId": "Tables"})
         self.assertEqual([(it["Status"], it["PhysicalResourceId"]) for it in server.answers[1:]], [("SUCCESS", "earlier")] * 2)

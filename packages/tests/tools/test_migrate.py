@@ -9,11 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
-from support import ACCOUNT, ROOT, Consumer, Database, PgBouncer, find_program, record
+from support import ACCOUNT, LATEST_VERSION, ROOT, Consumer, Database, PgBouncer, find_program, record
 from support.commands import DRIVERS, command
 
-FILES = sorted((ROOT / "migrations").glob("*.sql"))
-LATEST = len(FILES)
+FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
 WAYS = [*DRIVERS, "inboxctl"]
 SHAPE = """
     SELECT array_agg(part ORDER BY part) FROM (
@@ -40,18 +39,16 @@ class Migrate(unittest.TestCase):
         self.assertEqual(ran.returncode, code, ran.stderr)
 
     def test_from_any_earlier_state_each_driver_makes_the_tables_that_inboxctl_makes(self):
-        dumps = (ROOT / "crates/lambda-inbox/tests/formats").glob("*.sql")
-        by_hand = "CREATE SCHEMA lambda_inbox;" + "".join(file.read_text() for file in FILES[:4])
-        states = [(0, ""), (4, by_hand), *((dump.stem.split("-")[0], dump.read_text()) for dump in sorted(dumps))]
+        states = [(0, ""), *((dump.stem.split("-")[0], dump.read_text()) for dump in sorted(FORMATS.glob("*.sql")))]
         for version, sql in states:
             shapes = set()
-            first = f"were up to date: version {LATEST}." if int(version) == LATEST else f"went from version {version} to {LATEST}."
+            first = f"were up to date: version {LATEST_VERSION}." if int(version) == LATEST_VERSION else f"went from version {version} to {LATEST_VERSION}."
             for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
                 with self.subTest(way, version=version):
                     database = self.database(sql)
                     self.says(migrate(way, database.url), first)
                     shapes.add(tuple(database.one(SHAPE)))
-                    self.says(migrate(next_way, database.url), f"were up to date: version {LATEST}.")
+                    self.says(migrate(next_way, database.url), f"were up to date: version {LATEST_VERSION}.")
             self.assertEqual(len(shapes), 1)
 
     def test_a_table_of_keys_that_is_gone_is_not_made_anew_and_the_error_names_the_repair(self):
@@ -92,9 +89,9 @@ class Migrate(unittest.TestCase):
     def test_psql_runs_the_script_twice(self):
         database, script = self.database(), command("pg", "migrate", "--print").stdout
         psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
-        for before in 0, LATEST:
+        for before in 0, LATEST_VERSION:
             said = subprocess.check_output([psql, "-XqAt", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True)
-            self.assertEqual(said.split()[-1], f"{before}|{LATEST}")
+            self.assertEqual(said.split()[-1], f"{before}|{LATEST_VERSION}")
 
     def test_of_all_at_once_one_creates_the_tables_also_behind_a_pooler(self):
         database = self.database()
@@ -115,8 +112,9 @@ class Migrate(unittest.TestCase):
         self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.outbox')"))
 
     def test_the_owner_can_go_on_after_an_administrator(self):
-        owned = "CREATE SCHEMA lambda_inbox AUTHORIZATION pg_monitor; SET ROLE pg_monitor;"
-        owned += "".join(file.read_text() for file in FILES[:5]) + "RESET ROLE;"
+        version_5 = (FORMATS / "5.sql").read_text().replace("CREATE SCHEMA lambda_inbox;", "")
+        owned = "CREATE SCHEMA lambda_inbox AUTHORIZATION pg_monitor; GRANT ALL ON SCHEMA public TO pg_monitor;"
+        owned += f"SET ROLE pg_monitor; {version_5} RESET ROLE;"
         for way in WAYS:
             with self.subTest(way):
                 database = self.database(owned)

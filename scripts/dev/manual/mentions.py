@@ -13,9 +13,8 @@ from .references import anchor_of, headings
 
 EXEMPT = (
     # A landed migration never changes, and these are made from the migrations.
-    "crates/lambda-inbox-store/migrations/00[01]*",
-    "crates/lambda-inbox-store/migrations/002*",
-    "crates/lambda-inbox-store/schema.sql",
+    "migrations/*.sql",
+    "crates/lambda-inbox-store/migrations.sql",
     "packages/*/migrate.sql",
     "packages/node/migrate/migrations.json",
     # What earlier releases wrote.

@@ -3,29 +3,22 @@
 use crate::support::World;
 use lambda_inbox_store::SCHEMA_VERSION_MIN;
 use serde_json::json;
-use std::collections::BTreeSet;
 
-/// Applies the migration files up to `version`, as a user's own migration tool would.
+/// Restores the dump of an earlier schema version, and deletes its keys.
 async fn world_at(version: i64) -> World {
-    let folder = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../lambda-inbox-store/migrations"
-    );
-    let files = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension() == Some("sql".as_ref()));
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../lambda-inbox/tests/formats");
+    let dump = std::fs::read_to_string(format!("{folder}/{version}.sql")).unwrap();
     let mut world = World::empty().await;
-    world.sql("CREATE SCHEMA lambda_inbox").await;
-    for file in BTreeSet::from_iter(files).iter().take(version as usize) {
-        world.sql(&std::fs::read_to_string(file).unwrap()).await;
-    }
+    world.sql(&dump).await;
+    world
+        .sql("RESET ALL; TRUNCATE lambda_inbox.inbox; DROP TABLE lambda_inbox.inbox_by_time")
+        .await;
     world
 }
 
 #[tokio::test]
 async fn the_prune_and_the_commands_change_nothing_until_the_tables_are_migrated() {
-    let mut world = world_at(SCHEMA_VERSION_MIN - 1).await;
+    let mut world = world_at(28).await;
     let keys = "INSERT INTO lambda_inbox.inbox (consumer, source, message_id, processed_at, fingerprint) \
                 VALUES ('shop', 'sqs', 'new', now(), ''), ('shop', 'sqs', 'old', now() - interval '99 days', '')";
     world.sql(keys).await;
@@ -69,7 +62,7 @@ async fn the_prune_and_the_commands_accept_newer_tables() {
 
 #[tokio::test]
 async fn the_doctor_reads_older_tables_and_reports_an_error() {
-    for version in [2, 19, SCHEMA_VERSION_MIN - 1] {
+    for version in [2, 18, 28] {
         let world = world_at(version).await;
         let report = world.line("doctor --json").json_whatever_the_code();
         let findings = report["findings"].as_array().unwrap().iter();

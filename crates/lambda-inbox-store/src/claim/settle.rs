@@ -12,7 +12,7 @@
 //! If the current transaction is aborted or is not the claim's (here 1234), the proof fails and the
 //! server skips the COMMIT. The column name is the *commit token*. The deferred trigger
 //! `inbox_commit` rejects a claim's COMMIT unless the query contains this token, so a handler's own
-//! COMMIT fails (see `migrations/0003_only_the_inbox_commits.sql` and the [parent module](super)).
+//! COMMIT fails (see `migrations/01_claims.sql` and the [parent module](super)).
 //!
 //! An UPDATE of the inbox row would also work as a proof, but would leave a dead row for each
 //! message. Sending the proof as a prepared statement would save about 6% of the server's CPU
@@ -124,7 +124,7 @@ impl Claim {
             let token = self.commit_token();
             let sql = match &next {
                 // This SQL comment tells the trigger to skip the flush: see
-                // `migrations/0009_one_flush.sql`.
+                // `migrations/01_claims.sql`.
                 Some((next, sql)) if next.may_defer_flush => {
                     format!("/*flush later {id}*/ {proof}; {sql}")
                 }

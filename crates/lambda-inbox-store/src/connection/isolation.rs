@@ -6,7 +6,7 @@
 //! - A claim fails with a serialization error if another delivery commits its key while it waits.
 //!   The retry then finds the duplicate.
 //! - A handler that takes a lock and then reads gets the rows from before that *late lock*. The
-//!   commit trigger therefore rejects such a transaction: see `migrations/0029_late_locks.sql`.
+//!   commit trigger therefore rejects such a transaction: see `migrations/01_claims.sql`.
 //!
 //! A fixed READ COMMITTED would make code that relies on a strict default lose updates. For the
 //! same reason, the inbox's own statements choose their level instead of setting it on a pooled

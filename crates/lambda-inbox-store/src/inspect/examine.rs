@@ -9,7 +9,7 @@ use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::Schema;
 use crate::sql::literal::Arguments;
 use crate::tables::partitions::days_covered_sql;
-use crate::tables::script::{missing_migrations, version_sql};
+use crate::tables::script::version_sql;
 use crate::tables::{Difference, Duty, LATEST_VERSION, citus_gaps, shape, time_ordered};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -30,8 +30,8 @@ pub struct DatabaseFacts {
     /// The schema version, or `None` if there is no schema or the role lacks permission to read the
     /// version.
     pub schema_version: Option<i64>,
-    /// The migrations of this build that have not been applied. The list is empty if the role lacks
-    /// permission to read the schema version.
+    /// The schema versions of this build that are newer than the database's. The list is empty if
+    /// the role lacks permission to read the schema version.
     pub missing_migrations: Vec<String>,
     /// The server's connection limit and usage.
     pub connections: Connections,
@@ -174,7 +174,8 @@ pub async fn examine(
         true => Some(0),
         false => facts.schema_version,
     };
-    facts.missing_migrations = version.into_iter().flat_map(missing_migrations).collect();
+    let missing = version.unwrap_or(LATEST_VERSION) + 1..=LATEST_VERSION;
+    facts.missing_migrations = missing.map(|number| number.to_string()).collect();
     let mut partition_difference = None;
     if version == Some(LATEST_VERSION) {
         facts.differences = shape::differences(

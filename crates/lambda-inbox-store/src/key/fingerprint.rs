@@ -132,7 +132,7 @@ fn hashes(fingerprint: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns whether the fingerprint ends with the one-flush flag, which is one extra byte after the
-/// hashes. With the version byte, that leaves a remainder of two. `migrations/0009_one_flush.sql`
+/// hashes. With the version byte, that leaves a remainder of two. `migrations/01_claims.sql`
 /// applies the same rule.
 fn has_one_flush_flag(fingerprint: &[u8]) -> bool {
     fingerprint.len() % Fingerprint::HASH_BYTES == 2

@@ -3,7 +3,7 @@
 //!
 //! A lasting id depends on neither the clock, nor the queue, nor the server's identity: a business
 //! key implies no time, a resend may use another queue, and a restore changes the server.
-//! `migrations/0013_publish.sql` explains its format.
+//! `migrations/05_outbox.sql` explains its format.
 
 use super::OutboxRow;
 use crate::key::Entry;
@@ -89,7 +89,7 @@ fn bind_row(sql: String, row: &OutboxRow) -> Query<'_, Postgres, PgArguments> {
 /// row.
 ///
 /// The position is normally a negative placeholder that a trigger replaces during the COMMIT: see
-/// `migrations/0007_outbox_places.sql`. The expression instead locks the group and takes the final
+/// `migrations/05_outbox.sql`. The expression instead locks the group and takes the final
 /// position immediately if:
 ///
 /// - the table lacks that trigger, or

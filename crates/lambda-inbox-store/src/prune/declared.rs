@@ -2,7 +2,7 @@
 //! Deployments that share a schema may have different retentions, so a prune that covers all
 //! consumers reads these declarations to avoid deleting another deployment's keys early.
 //!
-//! The rules are in `migrations/0020_retentions.sql`.
+//! The rules are in `migrations/08_prune.sql`.
 //!
 //! A prune must name its consumers, because pruning all of them by default would give each the
 //! shortest retention on the database. A name without keys may be misspelled or new, so it counts

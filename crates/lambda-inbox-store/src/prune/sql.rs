@@ -1,4 +1,4 @@
-//! The prune's SQL. The functions that it calls are defined in migrations 15, 16 and 31.
+//! The prune's SQL. The functions that it calls are defined in `migrations/08_prune.sql`.
 
 use crate::schema::Schema;
 

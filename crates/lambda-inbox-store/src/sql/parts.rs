@@ -8,7 +8,7 @@ use crate::schema::{Layout, Table};
 pub(super) const HANDLER_LOCK_TIMEOUT: &str = "5s";
 
 /// An SQL condition that is true if the server has synchronous standbys. In that case a visible row
-/// may not have reached any standby yet: see `migrations/0019_standbys.sql`.
+/// may not have reached any standby yet: see `migrations/01_claims.sql`.
 pub(crate) const HAS_STANDBYS_SQL: &str = "current_setting('synchronous_standby_names') <> ''";
 
 /// Returns the columns of the primary key. ON CONFLICT lists them explicitly, so that the claim

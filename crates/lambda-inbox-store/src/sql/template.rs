@@ -26,7 +26,7 @@ impl Template {
 }
 
 /// The SQL comment that marks a query as a claim. The commit trigger looks for it, and then allows
-/// only the inbox to commit the inserted rows: see `migrations/0003_only_the_inbox_commits.sql`.
+/// only the inbox to commit the inserted rows: see `migrations/01_claims.sql`.
 const CLAIM_MARKER: &str = "/*inbox claim*/";
 
 /// A statement that each session prepares once, and then runs with EXECUTE in a simple query.

@@ -1,6 +1,6 @@
-//! Combines the migrations into one script. The script itself decides which migrations to apply, so
-//! the Rust library, the Node and Python packages and `psql` all run the same SQL, and each can
-//! upgrade a schema that another has created.
+//! Wraps the SQL of `migrations/` in one script. The script itself decides whether that SQL needs
+//! to run, so the Rust library, the Node and Python packages and `psql` all run the same
+//! statements, and each can upgrade a schema that another has created.
 //!
 //! The schema name is substituted into the SQL with a plain text replacement. Relying on
 //! `search_path` could put an unqualified CREATE in the user's schema, and a template language
@@ -12,169 +12,12 @@ use crate::tables::ddl::{DdlLockTimeouts, begin_ddl_sql};
 use crate::tables::owner::block_with_owner_fix;
 use crate::tables::up_to_date::unless_intact_sql;
 
-/// The migrations, each with its version, name and SQL. There are no down migrations, and a
-/// released version never changes.
-///
-/// A new file must end by inserting its own row into the table `migration`. It must not set owners:
-/// add the objects that it creates to `wrong_owners.sql` instead. Then run `make generate` to
-/// update `schema.sql` and the script in the Node and Python packages.
-const MIGRATIONS: &[(i64, &str, &str)] = &[
-    (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
-    (
-        2,
-        "inbox failure",
-        include_str!("../../migrations/0002_inbox_failure.sql"),
-    ),
-    (
-        3,
-        "only the inbox commits",
-        include_str!("../../migrations/0003_only_the_inbox_commits.sql"),
-    ),
-    (
-        4,
-        "outbox",
-        include_str!("../../migrations/0004_outbox.sql"),
-    ),
-    (5, "claim", include_str!("../../migrations/0005_claim.sql")),
-    (
-        6,
-        "one shape",
-        include_str!("../../migrations/0006_one_shape.sql"),
-    ),
-    (
-        7,
-        "outbox places",
-        include_str!("../../migrations/0007_outbox_places.sql"),
-    ),
-    (
-        8,
-        "readers",
-        include_str!("../../migrations/0008_readers.sql"),
-    ),
-    (
-        9,
-        "one flush",
-        include_str!("../../migrations/0009_one_flush.sql"),
-    ),
-    (
-        10,
-        "parked",
-        include_str!("../../migrations/0010_parked.sql"),
-    ),
-    (
-        11,
-        "claim without a write",
-        include_str!("../../migrations/0011_claim_without_a_write.sql"),
-    ),
-    (
-        12,
-        "claim message",
-        include_str!("../../migrations/0012_claim_message.sql"),
-    ),
-    (
-        13,
-        "publish",
-        include_str!("../../migrations/0013_publish.sql"),
-    ),
-    (
-        14,
-        "send outbox",
-        include_str!("../../migrations/0014_send_outbox.sql"),
-    ),
-    (15, "prune", include_str!("../../migrations/0015_prune.sql")),
-    (
-        16,
-        "prune and parked",
-        include_str!("../../migrations/0016_prune_and_parked.sql"),
-    ),
-    (17, "blame", include_str!("../../migrations/0017_blame.sql")),
-    (18, "sets", include_str!("../../migrations/0018_sets.sql")),
-    (
-        19,
-        "standbys",
-        include_str!("../../migrations/0019_standbys.sql"),
-    ),
-    (
-        20,
-        "retentions",
-        include_str!("../../migrations/0020_retentions.sql"),
-    ),
-    (
-        21,
-        "consumer checks",
-        include_str!("../../migrations/0021_consumer_checks.sql"),
-    ),
-    (
-        22,
-        "own source",
-        include_str!("../../migrations/0022_own_source.sql"),
-    ),
-    (
-        23,
-        "traceparent",
-        include_str!("../../migrations/0023_traceparent.sql"),
-    ),
-    (
-        24,
-        "cheap checks",
-        include_str!("../../migrations/0024_cheap_checks.sql"),
-    ),
-    (
-        25,
-        "look-up plans",
-        include_str!("../../migrations/0025_look_up_plans.sql"),
-    ),
-    (26, "calls", include_str!("../../migrations/0026_calls.sql")),
-    (
-        27,
-        "long results",
-        include_str!("../../migrations/0027_long_results.sql"),
-    ),
-    (
-        28,
-        "expired results",
-        include_str!("../../migrations/0028_expired_results.sql"),
-    ),
-    (
-        29,
-        "late locks",
-        include_str!("../../migrations/0029_late_locks.sql"),
-    ),
-    (
-        30,
-        "result kinds",
-        include_str!("../../migrations/0030_result_kinds.sql"),
-    ),
-    (
-        31,
-        "result cursor",
-        include_str!("../../migrations/0031_result_cursor.sql"),
-    ),
-    (
-        32,
-        "required result",
-        include_str!("../../migrations/0032_required_result.sql"),
-    ),
-];
+/// The files of `migrations/`, which `make generate` concatenates, because a published crate cannot
+/// include files from outside its folder.
+const MIGRATIONS: &str = include_str!("../../migrations.sql");
 
-/// The schema version that this build migrates to.
-pub const LATEST_VERSION: i64 = MIGRATIONS[MIGRATIONS.len() - 1].0;
-
-/// Returns the number and name of each migration that is newer than `version`.
-pub(crate) fn missing_migrations(version: i64) -> impl Iterator<Item = String> {
-    let missing = MIGRATIONS
-        .iter()
-        .filter(move |(number, ..)| *number > version);
-    missing.map(|(number, name, _)| format!("{number} {name}"))
-}
-
-/// These migrations define functions and triggers, which may be missing after a restore. They run
-/// again whenever the schema has changed since the last run. They run in order, so the latest
-/// definition of each function wins. Add every new migration that replaces a function to this list.
-const REPEATABLE_MIGRATIONS: &[i64] = &[
-    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28,
-    29, 30, 31, 32,
-];
+/// The schema version that this build migrates to. `migrations/README.md` says when to raise it.
+pub const LATEST_VERSION: i64 = 32;
 
 /// Returns the SQL that [`migrate`](crate::migrate()) runs, as a script for `psql`. The script is
 /// one transaction, and works on a schema of any version.
@@ -190,25 +33,15 @@ pub fn migration_script(schema: &Schema) -> String {
     )
 }
 
-/// Returns a statement that applies the pending migrations, reruns the [`REPEATABLE_MIGRATIONS`],
-/// and then transfers each object to its correct owner. No migration runs if the schema is newer
-/// than this build, or is up to date and unchanged since the last run.
+/// Returns a statement that runs the migrations, and then transfers each object to its correct
+/// owner. The migrations are skipped if the schema is newer than this build, or is up to date and
+/// unchanged since the last run.
 pub(super) fn upgrade_sql(schema: &Schema) -> String {
     let quote = dollar_quote("file");
-    let steps = MIGRATIONS.iter().map(|(version, name, sql)| {
-        // Migrations 2 and 4 run whenever their table is missing, because these tables are optional
-        // and users may have omitted or dropped them.
-        let run_condition = match version {
-            2 => lacks_table_sql(schema, FAILURE_LOG_SIGNATURE),
-            4 => lacks_table_sql(schema, OUTBOX_SIGNATURE),
-            _ if REPEATABLE_MIGRATIONS.contains(version) => "true".to_owned(),
-            _ => format!("found_version < {version}"),
-        };
-        let sql = schema.rewrite_script(sql);
-        format!(
-            "\n-- {version}: {name}\nIF {run_condition} THEN EXECUTE {quote}\n{sql}{quote}; END IF;\n"
-        )
-    });
+    let steps = format!(
+        "EXECUTE {quote}\n{}{quote};",
+        schema.rewrite_script(MIGRATIONS)
+    );
     let block = format!(
         "DECLARE
     found_version bigint;
@@ -247,7 +80,7 @@ END IF;
         name = schema.quoted(),
         inferred_version = version_sql(schema, false),
         lacks_outbox = lacks_table_sql(schema, OUTBOX_SIGNATURE),
-        steps = unless_intact_sql(schema, LATEST_VERSION, &String::from_iter(steps)),
+        steps = unless_intact_sql(schema, LATEST_VERSION, &steps),
     );
     block_with_owner_fix(schema, &block)
 }
@@ -263,8 +96,8 @@ pub(super) fn version_before_and_after_sql() -> String {
 
 /// Returns a query for the schema's `version`, which is null if there are no tables.
 ///
-/// Migrations 1 to 5 do not record their version if another tool runs them, so the query also
-/// checks for the objects that they create. It recognizes a table by one of its columns, because a
+/// A schema of versions 1 to 5 has no `migration` table if another tool has created it, so the query
+/// also checks for their objects. It recognizes a table by one of its columns, because a
 /// user's table may have the same name.
 pub(crate) fn version_sql(schema: &Schema, has_migration_table: bool) -> String {
     let recorded = match has_migration_table {
@@ -303,23 +136,9 @@ mod tests {
 
     #[test]
     fn every_table_moves_to_the_configured_schema() {
-        let schema = Schema::new("Other").unwrap();
-        for (_, name, sql) in MIGRATIONS {
-            let moved = schema.rewrite_script(sql);
-            assert!(moved.contains("\"Other\"."), "{name}");
-            assert!(!moved.contains(Schema::DEFAULT), "{name}");
-        }
-    }
-
-    #[test]
-    fn every_migration_that_replaces_a_function_is_repeatable() {
-        for (version, name, sql) in MIGRATIONS {
-            let replaces_function = sql.to_uppercase().contains("OR REPLACE FUNCTION");
-            assert!(
-                !replaces_function || REPEATABLE_MIGRATIONS.contains(version),
-                "add {version} ({name}) to REPEATABLE_MIGRATIONS, or a repair restores an older function"
-            );
-        }
+        let moved = Schema::new("Other").unwrap().rewrite_script(MIGRATIONS);
+        assert!(moved.contains("\"Other\"."));
+        assert!(!moved.contains(Schema::DEFAULT));
     }
 
     #[test]
@@ -337,7 +156,6 @@ mod tests {
                 citus.as_str(),
             ),
             ("node/migrate/migrations.json", json.as_str()),
-            ("node/cli/migrate.sql", script.as_str()),
             ("python/lambda_inbox/_cli/migrate.sql", script.as_str()),
         ] {
             if env::var_os("REWRITE_SCRIPT").is_some() {

@@ -1,14 +1,16 @@
 //! Finds tables whose definition differs from what the migrations create. The schema's version does
 //! not reveal this, because users restore and alter tables.
 //!
-//! For each table in `TABLES`, the columns, constraints and indexes are compared with those in
-//! `schema.sql`. The names of constraints and indexes are ignored, and so are additional non-unique
+//! For each table in `TABLES`, the columns, constraints and indexes are compared with those of a
+//! new database. The names of constraints and indexes are ignored, and so are additional non-unique
 //! indexes.
 
 use crate::schema::{Schema, TIME_ORDERED_TABLE};
 use serde::{Deserialize, Serialize};
 
-const SCHEMA_SQL: &str = include_str!("../../schema.sql");
+/// The result of [`table_elements_sql`] on a new database, as lines of the form `table: element`.
+/// `make generate` writes it.
+const EXPECTED_SHAPE: &str = include_str!("expected_shape.txt");
 
 /// The tables to compare.
 const TABLES: [&str; 5] = [
@@ -86,32 +88,11 @@ pub(crate) fn differences(elements: &[TableElement]) -> Vec<Difference> {
     TABLES.into_iter().filter_map(compare).collect()
 }
 
-/// Returns the elements of a table in `schema.sql`, in the format of [`table_elements_sql`].
 fn expected_elements(table: &str) -> Vec<String> {
-    let first_line = format!("CREATE TABLE {}.{table} (", Schema::DEFAULT);
-    let lines = SCHEMA_SQL.lines().skip_while(|line| *line != first_line);
-    let lines = lines.skip(1).take_while(|line| !line.is_empty());
-    lines
-        .filter_map(|line| parse_element(table, line))
-        .collect()
-}
-
-/// Parses one line of a table's definition in `schema.sql`, which is a column, a constraint, the
-/// end of CREATE TABLE, or an index.
-fn parse_element(table: &str, line: &str) -> Option<String> {
-    let line = line.trim_start().trim_end_matches([',', ';']);
-    let line = line.replace(&format!("{}.", Schema::DEFAULT), "");
-    if let Some((create, columns)) = line.split_once(&format!(" ON {table} ")) {
-        let (kind, _name) = create.strip_prefix("CREATE ")?.rsplit_once(' ')?;
-        Some(format!("{kind} {columns}"))
-    } else if let Some(end) = line.strip_prefix(')') {
-        let end = end.trim_start();
-        end.starts_with("PARTITION BY").then(|| end.to_owned())
-    } else if line.starts_with(char::is_uppercase) {
-        Some(line)
-    } else {
-        Some(format!("COLUMN {}", line.replace(" COLLATE \"C\"", "")))
-    }
+    let prefix = format!("{table}: ");
+    let lines = EXPECTED_SHAPE.lines();
+    let elements = lines.filter_map(|line| line.strip_prefix(&prefix));
+    elements.map(str::to_owned).collect()
 }
 
 fn subtract(elements: &[String], others: &[String]) -> Vec<String> {
@@ -125,6 +106,9 @@ mod tests {
     use crate::tables::{create_time_ordered, migrate};
     use lambda_inbox_testkit::postgres::TestDatabase;
     use sqlx::AssertSqlSafe;
+    use std::{env, fs};
+
+    const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tables/expected_shape.txt");
 
     #[tokio::test]
     async fn the_expected_parts_are_those_that_the_migrations_make_in_any_schema() {
@@ -136,14 +120,16 @@ mod tests {
             create_time_ordered(&mut connection, &schema).await.unwrap();
             let made = sqlx::query_as(AssertSqlSafe(table_elements_sql(&schema)));
             let made: Vec<(String, String)> = made.fetch_all(&mut connection).await.unwrap();
-            for table in TABLES {
-                let made = made.iter().filter(|(of, _)| of == table);
-                let mut made: Vec<String> = made.map(|(_, part)| part.clone()).collect();
-                let mut expected = expected_elements(table);
-                made.sort();
-                expected.sort();
-                assert_eq!(made, expected, "{table}");
+            let mut lines = Vec::from_iter(
+                made.iter()
+                    .map(|(table, part)| format!("{table}: {part}\n")),
+            );
+            lines.sort();
+            if env::var_os("REWRITE_SHAPE").is_some() {
+                fs::write(FILE, lines.concat()).unwrap();
             }
+            let written = fs::read_to_string(FILE).unwrap();
+            assert_eq!(written, lines.concat(), "run `make generate`");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The prune continues until the expired results of calls are gone, however many there are for each key.
 
 use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
-use lambda_inbox_store::Retention;
+use lambda_inbox_store::{Retention, Schema, migrate};
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
@@ -161,8 +161,9 @@ async fn a_role_with_its_own_execute_privileges_can_prune_after_the_migration() 
          GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA lambda_inbox TO \"{role}\""
     );
     world.run(before_the_migration).await;
-    let migration = include_str!("../../migrations/0031_result_cursor.sql");
-    world.run(migration).await;
+    migrate(&mut world.connection, &Schema::default())
+        .await
+        .unwrap();
     let revoke = "REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA lambda_inbox FROM PUBLIC";
     world.run(revoke).await;
 
@@ -182,9 +183,9 @@ async fn the_migration_indexes_the_failure_log_only_if_that_is_quick() {
              SELECT 'shop', 'failed', repeat('x', 1800), 1 FROM generate_series(1, {rows})"
         );
         world.run(fill).await;
-        world
-            .run(include_str!("../../migrations/0031_result_cursor.sql"))
-            .await;
+        migrate(&mut world.connection, &Schema::default())
+            .await
+            .unwrap();
         let indexes = format!("SELECT count(to_regclass('{INDEX}'))");
         assert_eq!(world.number(indexes).await, expected);
     }

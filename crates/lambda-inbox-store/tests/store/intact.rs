@@ -82,8 +82,7 @@ async fn each_damage_is_repaired_and_then_no_ddl_runs() {
     assert_eq!(world.ddl_of_a_migration().await, 0);
     let intact = world.describe().await;
     for damage in [
-        // An older release replaces functions with its own.
-        include_str!("../../migrations/0012_claim_message.sql"),
+        "CREATE OR REPLACE FUNCTION stored_id(id text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT id'",
         "ALTER FUNCTION flush SECURITY INVOKER",
         "DROP FUNCTION take_from",
         "REVOKE ALL ON FUNCTION publish FROM PUBLIC",
@@ -97,7 +96,7 @@ async fn each_damage_is_repaired_and_then_no_ddl_runs() {
         "DROP INDEX outbox_unsent",
         "DROP SEQUENCE inbox_flush",
         "DELETE FROM outbox_salt",
-        "DELETE FROM migration WHERE version = 9",
+        "DELETE FROM migration",
     ] {
         world.run(damage).await;
         assert_ne!(world.ddl_of_a_migration().await, 0, "{damage}");

@@ -4,6 +4,7 @@
 
 mod calls;
 mod connecting;
+mod dumps;
 mod expired_results;
 mod inspect;
 mod intact;
@@ -13,4 +14,4 @@ mod owners;
 mod pinning;
 mod readers;
 mod retention;
-mod schema_file;
+mod versions;

@@ -1,5 +1,6 @@
 //! Creating and upgrading the schema.
 
+use crate::dumps::dump;
 use lambda_inbox_connect::is_behind_pooler;
 use lambda_inbox_store::{LATEST_VERSION, Migrated, Schema, create_time_ordered, migrate};
 use lambda_inbox_testkit::postgres::{PgBouncer, TestDatabase, is_left_out};
@@ -114,31 +115,25 @@ async fn the_table_has_its_own_autovacuum_settings() {
     );
 }
 
-/// The files are SQL that psql runs as it stands, for those who migrate with tools of their own.
+/// Such a schema has no table `migration`, so its version is inferred from its objects.
 #[tokio::test]
-async fn tables_from_any_number_of_the_files_can_be_migrated() {
-    let database = TestDatabase::create().await.unwrap();
-    let mut connection = database.connect().await.unwrap();
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/migrations");
-    let mut files: Vec<_> = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension() == Some("sql".as_ref()))
-        .collect();
-    files.sort();
-    let mut script =
-        "DROP SCHEMA IF EXISTS lambda_inbox CASCADE; CREATE SCHEMA lambda_inbox;".to_owned();
-    for (number, file) in (1..).zip(files) {
-        script += &std::fs::read_to_string(file).unwrap();
-        let sql = AssertSqlSafe(script.clone());
+async fn an_early_schema_from_the_users_own_tool_is_upgraded() {
+    let version_2 = "DROP TABLE lambda_inbox.outbox; DROP SEQUENCE lambda_inbox.outbox_position;";
+    let version_1 = format!("{version_2} DROP TABLE lambda_inbox.inbox_failure");
+    for (name, change, before) in [
+        ("4-by-hand", version_1.as_str(), 1),
+        ("4-by-hand", version_2, 2),
+        ("4-by-hand", "", 4),
+        ("5", "DROP TABLE lambda_inbox.migration", 5),
+    ] {
+        let database = TestDatabase::create().await.unwrap();
+        let mut connection = database.connect().await.unwrap();
+        let sql = AssertSqlSafe(dump(name) + change);
         sqlx::raw_sql(sql).execute(&mut connection).await.unwrap();
-        let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
-        // File 3 makes no table, and each run repeats it.
-        let before = if number == 3 { 2 } else { number };
-        assert_eq!((migrated.before, migrated.after), (before, LATEST_VERSION));
-        let noted = sqlx::query_scalar("SELECT count(*) FROM lambda_inbox.migration");
-        let noted: i64 = noted.fetch_one(&mut connection).await.unwrap();
-        assert_eq!(noted, LATEST_VERSION, "each new file must note its version");
+        for before in [before, LATEST_VERSION] {
+            let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
+            assert_eq!((migrated.before, migrated.after), (before, LATEST_VERSION));
+        }
     }
 }
 
@@ -234,34 +229,17 @@ async fn each_migration_brings_back_the_functions_and_the_trigger_that_lets_only
     }
 }
 
-/// As the tables were before the failure log, with the columns that sqlx's migrator wanted.
 #[tokio::test]
-async fn a_schema_of_an_earlier_version_is_upgraded_and_keeps_its_rows() {
+async fn an_upgrade_from_the_last_release_locks_no_table_that_consumers_write() {
     let database = TestDatabase::create().await.unwrap();
+    let mut consumer = database.connect().await.unwrap();
+    let writing = "COMMIT; BEGIN; SET LOCAL search_path = lambda_inbox; \
+        LOCK inbox, inbox_by_time, inbox_call, inbox_failure, inbox_parked, inbox_reader, outbox IN ROW EXCLUSIVE MODE";
+    let sql = AssertSqlSafe(format!("BEGIN; {} {writing}", dump("32")));
+    sqlx::raw_sql(sql).execute(&mut consumer).await.unwrap();
     let mut connection = database.connect().await.unwrap();
-    let first = include_str!("../../migrations/0001_inbox.sql");
-    let earlier = format!(
-        "CREATE SCHEMA lambda_inbox; {first} \
-         INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) \
-         VALUES ('payments', 'sqs', 'm-1', ''); \
-         CREATE TABLE lambda_inbox.migration (version bigint PRIMARY KEY, description text NOT NULL, \
-         installed_on timestamptz NOT NULL DEFAULT now(), success boolean NOT NULL, \
-         checksum bytea NOT NULL, execution_time bigint NOT NULL); \
-         INSERT INTO lambda_inbox.migration VALUES (1, 'inbox', now(), true, '', 0)"
-    );
-    sqlx::raw_sql(AssertSqlSafe(earlier))
-        .execute(&mut connection)
-        .await
-        .unwrap();
     let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
-    assert_eq!((migrated.before, migrated.after), (1, LATEST_VERSION));
-    let keys: i64 = sqlx::query_scalar(
-        "SELECT count(*) FROM lambda_inbox.inbox WHERE NOT EXISTS (SELECT FROM lambda_inbox.inbox_failure)",
-    )
-    .fetch_one(&mut connection)
-    .await
-    .unwrap();
-    assert_eq!(keys, 1);
+    assert_eq!((migrated.before, migrated.after), (32, LATEST_VERSION));
 }
 
 /// A database's administrator may create the schema and keep CREATE on the database.
@@ -399,9 +377,7 @@ fn the_migrations_are_in_the_crates_package() {
         .unwrap();
     let listed = String::from_utf8(output.stdout).unwrap();
     assert!(
-        listed
-            .lines()
-            .any(|line| line == "migrations/0001_inbox.sql"),
+        listed.lines().any(|line| line == "migrations.sql"),
         "{listed}"
     );
 }

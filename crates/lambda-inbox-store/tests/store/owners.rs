@@ -1,12 +1,13 @@
 //! The inbox's objects belong to the owner of the table `inbox`, whoever migrates.
 
+use crate::dumps::dump;
 use lambda_inbox_store::inspect::{WRONG_OWNERS, examine};
 use lambda_inbox_store::{
     Duty, Retention, Role, Schema, citus_gaps, citus_script, create_time_ordered, grant, migrate,
+    migration_script,
 };
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use std::fs;
 use std::time::Duration;
 
 /// A role that is no superuser, with its session.
@@ -34,15 +35,17 @@ struct World {
 }
 
 impl World {
-    /// The owner has run the first `version` files.
-    async fn new(version: usize) -> Self {
+    /// The owner has run `sql`, which creates the schema.
+    async fn new(sql: &str) -> Self {
         let database = TestDatabase::create().await.unwrap();
         let mut superuser = database.connect().await.unwrap();
         let (mut owner, admin) = (User::new(&database).await, User::new(&database).await);
-        let membership = format!("GRANT {} TO {}", owner.name, admin.name);
+        let membership = format!(
+            "GRANT {0} TO {1}; GRANT ALL ON SCHEMA public TO {0}",
+            owner.name, admin.name
+        );
         run(&mut superuser, &membership).await;
-        run(&mut owner.connection, "CREATE SCHEMA lambda_inbox").await;
-        run(&mut owner.connection, &files()[..version].concat()).await;
+        run(&mut owner.connection, sql).await;
         Self {
             superuser,
             owner,
@@ -51,10 +54,22 @@ impl World {
         }
     }
 
-    /// The administrator has run files 6 to 10, which do not hand over all that they make.
+    /// The owner has created the latest version.
+    async fn migrated() -> Self {
+        Self::new(&migration_script(&Schema::default())).await
+    }
+
+    /// The owner has restored a dump of this version, without its time-ordered table.
+    async fn restored(version: &str) -> Self {
+        Self::new(&(dump(version) + "DROP TABLE IF EXISTS lambda_inbox.inbox_by_time")).await
+    }
+
+    /// The administrator has migrated to version 10, which did not transfer these objects.
     async fn damaged() -> Self {
-        let mut world = Self::new(5).await;
-        run(&mut world.admin.connection, &files()[5..10].concat()).await;
+        let mut world = Self::restored("10").await;
+        let sql = "ALTER TABLE lambda_inbox.migration OWNER TO CURRENT_USER; \
+                   ALTER FUNCTION lambda_inbox.place_published OWNER TO CURRENT_USER";
+        run(&mut world.admin.connection, sql).await;
         assert_ne!(world.not_the_owners().await, NOTHING);
         world
     }
@@ -73,15 +88,6 @@ impl World {
 }
 
 const NOTHING: [&str; 0] = [];
-
-fn files() -> Vec<String> {
-    let folder = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations")).unwrap();
-    let mut paths: Vec<_> = folder.map(|entry| entry.unwrap().path()).collect();
-    paths.retain(|path| path.extension() == Some("sql".as_ref()));
-    paths.sort();
-    let texts = paths.iter().map(|path| fs::read_to_string(path).unwrap());
-    texts.collect()
-}
 
 async fn run(connection: &mut PgConnection, sql: &str) {
     let statements = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
@@ -106,8 +112,8 @@ async fn doctors_fix(connection: &mut PgConnection) -> Option<String> {
 #[tokio::test]
 async fn an_administrator_keeps_nothing_and_the_owner_can_go_on() {
     let schema = Schema::default();
-    for (version, is_superuser) in [(1, true), (1, false), (5, true), (5, false)] {
-        let mut world = World::new(version).await;
+    for (version, is_superuser) in [("2", true), ("2", false), ("5", true), ("5", false)] {
+        let mut world = World::restored(version).await;
         let prune = Role::new(User::new(&world.database).await.name).unwrap();
         let mut admin = world.database.connect().await.unwrap();
         if !is_superuser {
@@ -129,7 +135,7 @@ async fn an_administrator_keeps_nothing_and_the_owner_can_go_on() {
 
 #[tokio::test]
 async fn a_run_with_nothing_due_hands_over_all_of_ours_and_keeps_the_grants() {
-    let mut world = World::new(files().len()).await;
+    let mut world = World::migrated().await;
     let (schema, consumer) = (Schema::default(), &mut User::new(&world.database).await);
     let (owner, role) = (&mut world.owner, Role::new(&consumer.name).unwrap());
     create_time_ordered(&mut owner.connection, &schema)
@@ -153,7 +159,7 @@ async fn a_run_with_nothing_due_hands_over_all_of_ours_and_keeps_the_grants() {
 
 #[tokio::test]
 async fn the_users_own_objects_in_the_schema_keep_their_owner() {
-    let mut world = World::new(5).await;
+    let mut world = World::restored("5").await;
     let theirs = "SET search_path = lambda_inbox; CREATE TABLE inbox_archive (); CREATE SEQUENCE outbox_number; \
                   CREATE TYPE mood AS ENUM (); CREATE FUNCTION claim(integer) RETURNS integer RETURN 1; RESET ALL";
     run(&mut world.admin.connection, theirs).await;
@@ -167,7 +173,7 @@ async fn the_users_own_objects_in_the_schema_keep_their_owner() {
 /// Without its table the prune could make no partitions, and claims would fail after a week.
 #[tokio::test]
 async fn the_prune_keeps_the_time_ordered_table_and_gets_an_administrators_partition() {
-    let mut world = World::new(5).await;
+    let mut world = World::restored("5").await;
     let prune = User::new(&world.database).await.name;
     let made = create_time_ordered(&mut world.owner.connection, &Schema::default()).await;
     made.unwrap();
@@ -200,7 +206,7 @@ async fn an_owner_who_cannot_take_an_object_is_told_the_statements() {
 
 #[tokio::test]
 async fn an_administrator_who_cannot_hand_over_changes_nothing_and_is_told_why() {
-    let mut world = World::new(5).await;
+    let mut world = World::restored("5").await;
     let (owner, admin) = (&world.owner.name, &world.admin.name);
     let sql = format!(
         "ALTER SCHEMA lambda_inbox OWNER TO {admin}; GRANT USAGE ON SCHEMA lambda_inbox TO {owner}"
@@ -215,7 +221,7 @@ async fn an_administrator_who_cannot_hand_over_changes_nothing_and_is_told_why()
 /// No migration changes the functions of `prune.sql`, which an administrator may have run by hand.
 #[tokio::test]
 async fn a_wrong_owner_that_is_not_in_the_way_does_not_stop_the_owner() {
-    let mut world = World::new(files().len()).await;
+    let mut world = World::migrated().await;
     let prune = User::new(&world.database).await.name;
     let script = include_str!("../../roles/prune.sql").replace("lambda_inbox_prune", &prune);
     run(&mut world.superuser, &script).await;
@@ -227,7 +233,7 @@ async fn a_wrong_owner_that_is_not_in_the_way_does_not_stop_the_owner() {
 /// After `pg_restore -t inbox --no-owner`, the one table belongs to whoever has restored it.
 #[tokio::test]
 async fn a_role_that_would_lose_its_rights_keeps_its_objects() {
-    let mut world = World::new(files().len()).await;
+    let mut world = World::migrated().await;
     let restored = format!(
         "ALTER TABLE lambda_inbox.inbox OWNER TO CURRENT_USER; GRANT ALL ON lambda_inbox.inbox TO {}",
         world.owner.name
@@ -244,7 +250,7 @@ async fn a_role_that_would_lose_its_rights_keeps_its_objects() {
 
 #[tokio::test]
 async fn no_function_goes_to_an_owner_who_cannot_run_it() {
-    let mut world = World::new(0).await;
+    let mut world = World::new("CREATE SCHEMA lambda_inbox").await;
     migrate_as(&mut world.superuser).await.unwrap();
     let stranger = User::new(&world.database).await.name;
     let sql = format!("ALTER TABLE lambda_inbox.inbox OWNER TO {stranger}");
@@ -277,7 +283,7 @@ const CITUS: &str = include_str!("../../../../tests/citus/stand_in.sql");
 
 #[tokio::test]
 async fn what_the_script_for_citus_makes_belongs_to_the_owner_and_outlasts_an_upgrade() {
-    let (mut world, schema) = (World::new(11).await, Schema::default());
+    let (mut world, schema) = (World::restored("18").await, Schema::default());
     let script = citus_script(&schema);
     run(&mut world.superuser, CITUS).await;
     run(&mut world.admin.connection, &script).await;

@@ -21,7 +21,7 @@ pub(crate) const OUTBOX_SOURCE: &str = "outbox";
 
 /// The start of the year 10000, measured from the Unix epoch. A [lasting outbox
 /// id](crate::OutboxIds::Lasting) has an artificial timestamp after this date (see
-/// `migrations/0013_publish.sql`).
+/// `migrations/05_outbox.sql`).
 const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 
 /// Uses the SQS MessageId as the key, with the source `sqs`.

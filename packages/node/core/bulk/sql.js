@@ -1,6 +1,6 @@
 'use strict';
 
-// The queries about a set of messages. migrations/0018_sets.sql has the functions.
+// The queries about a set of messages. migrations/02_sets.sql has the functions.
 
 const { isStorable } = require('../key/key');
 const { literal, schema } = require('../ground/sql');

@@ -17,7 +17,7 @@ const { fromHex, literal, schema } = require('../ground/sql');
  */
 
 /**
- * Answers with the transaction's id, or with "duplicate". It also makes the COMMIT check for late locks: see migration 29.
+ * Answers with the transaction's id, or with "duplicate". It also makes the COMMIT check for late locks: see watch_locks.
  * @type {(settings: { consumer: string, allowsLateLocks: boolean }, message: Message, how: How) => string}
  */
 function claimMessageSql({ consumer, allowsLateLocks }, message, how) {

@@ -51,7 +51,7 @@ async fn a_database_without_the_schema_lacks_every_migration() {
     };
     let facts = ask(&mut world).await;
     assert_eq!(facts.schema_version, None);
-    assert_eq!(facts.missing_migrations[0], "1 inbox");
+    assert_eq!(facts.missing_migrations[0], "1");
     assert!(facts.tables.is_empty());
 }
 
@@ -59,11 +59,11 @@ async fn a_database_without_the_schema_lacks_every_migration() {
 async fn an_old_schema_lacks_the_later_migrations() {
     let mut world = World::new().await;
     world
-        .run("DELETE FROM lambda_inbox.migration WHERE version > 3; DROP TABLE lambda_inbox.outbox")
+        .run("DELETE FROM lambda_inbox.migration; INSERT INTO lambda_inbox.migration VALUES (3, ''); DROP TABLE lambda_inbox.outbox")
         .await;
     let facts = ask(&mut world).await;
     assert_eq!(facts.schema_version, Some(3));
-    assert_eq!(facts.missing_migrations[..2], ["4 outbox", "5 claim"]);
+    assert_eq!(facts.missing_migrations[..2], ["4", "5"]);
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ const VERSION_25: &str = include_str!("../../formats/25.sql");
 const VERSION_26: &str = include_str!("../../formats/26.sql");
 const VERSION_27: &str = include_str!("../../formats/27.sql");
 const VERSION_28: &str = include_str!("../../formats/28.sql");
+const VERSION_32: &str = include_str!("../../formats/32.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 9] = [
     "inbox",
@@ -91,6 +92,11 @@ async fn a_database_of_version_28_opens_whole() {
 }
 
 #[tokio::test]
+async fn a_database_of_version_32_opens_whole() {
+    opens_whole(VERSION_32, &TABLES).await;
+}
+
+#[tokio::test]
 async fn each_record_that_version_10_has_kept_runs_once() {
     each_record_runs_once(&World::on(restore(VERSION_10).await).await, &[]).await;
 }
@@ -128,6 +134,11 @@ async fn each_record_that_version_27_has_kept_runs_once_and_in_order() {
 #[tokio::test]
 async fn each_record_that_version_28_has_kept_runs_once_and_in_order() {
     each_record_runs_once_and_in_order(VERSION_28).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_32_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_32).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -178,6 +189,11 @@ async fn what_version_27_has_published_is_sent_in_order_and_keeps_its_ids() {
 #[tokio::test]
 async fn what_version_28_has_published_is_sent_in_order_and_keeps_its_ids() {
     published_messages_keep_their_order_and_ids(VERSION_28).await;
+}
+
+#[tokio::test]
+async fn what_version_32_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_32).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
@@ -232,6 +248,11 @@ async fn the_results_of_version_28_are_replayed_and_its_unknown_calls_are_not_re
     results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_28).await;
 }
 
+#[tokio::test]
+async fn the_results_of_version_32_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_32).await;
+}
+
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
     async fn replay(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
@@ -270,6 +291,11 @@ async fn the_long_results_of_version_27_are_replayed() {
 #[tokio::test]
 async fn the_long_results_of_version_28_are_replayed() {
     long_results_are_replayed(VERSION_28).await;
+}
+
+#[tokio::test]
+async fn the_long_results_of_version_32_are_replayed() {
+    long_results_are_replayed(VERSION_32).await;
 }
 
 async fn long_results_are_replayed(dump: &str) {

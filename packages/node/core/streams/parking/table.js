@@ -1,7 +1,7 @@
 'use strict';
 
 // Sources other than SQS take no single record back. So we note a record's failures in a table, and a function in SQL decides whether
-// its batch comes again, or whether the record is stored or parked there. The rule is in migrations/0017_blame.sql, for all languages.
+// its batch comes again, or whether the record is stored or parked there. The rule is in migrations/06_parking.sql, for all languages.
 
 const { blameOf, expiring, isExpiring, isGivenUpSoon, parkingOf, weighStop } = require('./note');
 const { recordOf } = require('../../source/item');

@@ -1,4 +1,4 @@
-"""The queries about a set of messages. migrations/0018_sets.sql has the functions."""
+"""The queries about a set of messages. migrations/02_sets.sql has the functions."""
 
 from __future__ import annotations
 

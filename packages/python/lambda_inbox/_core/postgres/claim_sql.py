@@ -20,7 +20,7 @@ _repeated_literal = lru_cache(32)(_literal)
 def claim_message_sql(
     settings: Settings, message: Message, seconds_left: float, wait_ms: int, *, caller_began: bool, caller_commits: bool = False
 ) -> str:
-    """An expression for the transaction's id, or NULL for a duplicate. It also makes the COMMIT check for late locks: see migration 29.
+    """An expression for the transaction's id, or NULL for a duplicate. It also makes the COMMIT check for late locks: see watch_locks.
 
     `caller_began` says that other code has begun the transaction, and so may have taken locks before the snapshot."""
     claim = _claim_call(settings.consumer, message, seconds_left, wait_ms, caller_commits)

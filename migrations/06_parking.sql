@@ -1,35 +1,61 @@
--- What happens to a record that fails, if its source is not SQS. docs/guide/parking.md has the rule in words, and judge_record
--- applies it for all languages. note_failure and take_due remain for programs that know no stored records.
+-- Parking. Kinesis, DynamoDB Streams, Kafka and Amazon MQ can't redeliver a single record, and don't count its deliveries. So a record that
+-- fails gets a row here, and judge_record() decides for all languages what happens to it. SQS consumers never use this file.
+-- See docs/guide/other-sources.md.
 --
--- A row of inbox_parked has one of these statuses:
+-- A row has one of these statuses:
+--
 --   failing  The source still delivers the record.
---   stored   The source may forget it. It runs again by itself, and its group waits behind it.
---   parked   The source may forget it. It waits for a person, and its group goes on.
---   due      A person has retried it. It runs like a stored record, but one failure parks it again.
+--   stored   The source may discard the record. It is retried from this table, and its group waits behind it.
+--   parked   The source may discard the record. It waits for an operator, and its group continues.
+--   due      An operator has asked for a retry. The record runs like a stored one, but a single failure parks it again.
 --
--- This file is complete SQL for the default schema. For another schema the migrator replaces the
--- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
---
--- Call each function outside of a message's transaction. A sudden backlog has no statistics, so the functions' settings make
--- Postgres read an index in its order.
+-- Call each function outside of a message's transaction. A sudden backlog has no statistics, so the functions' settings make Postgres
+-- read an index in its order.
 
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which locks the table in each run.
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'lambda_inbox.inbox_parked'::regclass AND attname = 'last_commit') THEN
-        ALTER TABLE lambda_inbox.inbox_parked
+    -- Not with IF NOT EXISTS, which prints a notice in each run.
+    IF to_regclass('lambda_inbox.inbox_parked') IS NULL THEN
+        CREATE TABLE lambda_inbox.inbox_parked (
+            -- A hash of the consumer, the record's id and its body.
+            id uuid PRIMARY KEY,
+            consumer text COLLATE "C" NOT NULL,
+            -- The order in which records run again.
+            position bigint GENERATED ALWAYS AS IDENTITY,
+            -- failing: the source still delivers it. parked: it waits for a person. due: it runs again after the next batch.
+            status text COLLATE "C" NOT NULL,
+            -- The source's own key, such as kafka:payments and 0:41:1766570400123.
+            source text COLLATE "C" NOT NULL,
+            message_id text COLLATE "C",
+            -- The id of the inbox's key, if the record has one.
+            key text COLLATE "C",
+            group_id text COLLATE "C",
+            reason text NOT NULL,
+            failures integer NOT NULL,
+            first_failed_at timestamptz NOT NULL DEFAULT now(),
+            last_failed_at timestamptz NOT NULL DEFAULT now(),
+            -- Set while an invocation runs it again, and after one that has died.
+            running_until timestamptz,
+            -- JSON in UTF-8, with the body and the headers in base64.
+            record bytea NOT NULL,
             -- The consumer's latest commit when the record failed last.
-            ADD COLUMN last_commit timestamptz,
+            last_commit timestamptz,
             -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
-            ADD COLUMN strikes integer NOT NULL DEFAULT 0,
+            strikes integer NOT NULL DEFAULT 0,
             -- How long it was stored behind its group before it first failed. That does not count as failing.
-            ADD COLUMN queued_for interval,
+            queued_for interval,
             -- When its stream stopped waiting for it.
-            ADD COLUMN waited_until timestamptz,
+            waited_until timestamptz,
             -- Whether it is taken alone, because it may kill the process or need all the time.
-            ADD COLUMN runs_alone boolean NOT NULL DEFAULT false,
+            runs_alone boolean NOT NULL DEFAULT false,
             -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
-            ADD COLUMN stops_retry boolean NOT NULL DEFAULT false;
+            stops_retry boolean NOT NULL DEFAULT false
+        ) WITH (autovacuum_vacuum_scale_factor = 0.02);
+        CREATE INDEX inbox_parked_order ON lambda_inbox.inbox_parked (consumer, position);
+        CREATE INDEX inbox_parked_due ON lambda_inbox.inbox_parked (consumer, position) WHERE status = 'due';
+        CREATE INDEX inbox_parked_running ON lambda_inbox.inbox_parked (running_until) WHERE running_until IS NOT NULL;
+        CREATE INDEX inbox_parked_message ON lambda_inbox.inbox_parked (message_id);
+        CREATE INDEX inbox_parked_key ON lambda_inbox.inbox_parked (key);
         -- These two have the expression of lane_of.
         CREATE INDEX inbox_parked_lane ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
             WHERE status IN ('stored', 'due');
@@ -41,35 +67,94 @@ BEGIN
     END IF;
 END $$;
 
--- A number for a group, whose name may be too long for an index. All records without a group have 0.
+DO $$
+BEGIN
+    -- Not with IF NOT EXISTS, which locks the table first. IS TRUE keeps the queries for one status away from this index.
+    IF to_regclass('lambda_inbox.inbox_parked_waiting') IS NULL THEN
+        CREATE INDEX inbox_parked_waiting ON lambda_inbox.inbox_parked (consumer, first_failed_at) WHERE (status <> 'parked') IS TRUE;
+    END IF;
+END $$;
+
+-- Returns the name of a record's source, such as kinesis:orders or rabbitmq:orders. For Amazon MQ, only the record has the queue's name.
+CREATE OR REPLACE FUNCTION lambda_inbox.source_of(source text, record bytea) RETURNS text
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    backslash CONSTANT text := chr(92);
+    -- Stands for a backslash of the JSON, which has no control characters.
+    mark CONSTANT text := chr(1);
+    in_ascii text;
+BEGIN
+    IF source NOT IN ('rabbitmq', 'activemq') THEN
+        RETURN left(source, 500);
+    END IF;
+    -- Postgres reads no JSON that has a NUL, or a letter that the database's encoding lacks. So we write such bytes in octal, and
+    -- take the backslash from each Unicode escape.
+    in_ascii := replace(encode(record, 'escape'), backslash || backslash, mark);
+    in_ascii := replace(replace(in_ascii, mark || mark, backslash || '134'), mark || 'u', 'u');
+    in_ascii := replace(replace(in_ascii, backslash, backslash || backslash), mark, backslash);
+    BEGIN
+        RETURN left(lambda_inbox.readable(decode(concat(source, ':', in_ascii::json ->> 'queue'), 'escape')), 500);
+    EXCEPTION WHEN data_exception THEN
+        RETURN source;
+    END;
+END $$;
+
+DO $$
+BEGIN
+    IF to_regclass('lambda_inbox.inbox_parked_source') IS NULL THEN
+        -- With "+ 0", the planner cannot take inbox_parked_lane in its place, and read the rows of all other sources.
+        CREATE INDEX inbox_parked_source ON lambda_inbox.inbox_parked (
+            consumer, lambda_inbox.source_of(source, record), (coalesce(hashtextextended(source || group_id, 0), 0) + 0), position)
+        WHERE status IN ('stored', 'due');
+    END IF;
+END $$;
+
+-- Hashes a source and an ordering group to a number, called a lane, because a group's name may be too long for an index. All records
+-- without a group have lane 0.
 CREATE OR REPLACE FUNCTION lambda_inbox.lane_of(source text, group_id text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$ SELECT coalesce(hashtextextended($1 || $2, 0), 0) $$;
 
--- The first stored or due records in a range of lanes. Only one index has this order, so no plan reads other groups' rows.
+-- Lists the first stored or due records in a range of lanes. Only one index has this order, so no plan reads the rows of other groups.
+-- While take_from() runs, it lists only the records of that source, so that take_records() remains the one place with the rules.
 CREATE OR REPLACE FUNCTION lambda_inbox.waiting_in(consumer text, first_lane bigint, last_lane bigint, max_rows integer)
-RETURNS TABLE (lane bigint, id uuid, place bigint, status text, bytes integer, has_died boolean, runs_alone boolean, failed_at timestamptz, pause integer)
+RETURNS TABLE (
+    lane bigint, id uuid, place bigint, status text, bytes integer, has_died boolean, runs_alone boolean, failed_at timestamptz, pause integer)
 LANGUAGE sql STABLE AS $$
     SELECT lambda_inbox.lane_of(p.source, p.group_id), p.id, p.position, p.status, octet_length(p.record),
-        coalesce(p.running_until <= now(), false), p.runs_alone,
-        p.last_failed_at,
+        coalesce(p.running_until <= now(), false), p.runs_alone, p.last_failed_at,
         -- A record has a pause of so many seconds if it kills the process, is slow, or fails while others commit.
         CASE WHEN p.status = 'due' OR p.running_until IS NOT NULL THEN NULL
             WHEN p.runs_alone AND p.strikes > 0 THEN 600 WHEN p.runs_alone OR p.strikes > 0 THEN 30 END
-    FROM lambda_inbox.inbox_parked AS p
-    WHERE p.consumer = $1 AND p.status IN ('stored', 'due') AND lambda_inbox.lane_of(p.source, p.group_id) BETWEEN $2 AND $3
-    ORDER BY 1, 3 LIMIT $4
+    FROM ((
+        SELECT * FROM lambda_inbox.inbox_parked
+        WHERE coalesce(current_setting('inbox.only_source', true), '') = ''
+            AND consumer = $1 AND status IN ('stored', 'due') AND lambda_inbox.lane_of(source, group_id) BETWEEN $2 AND $3
+        ORDER BY lambda_inbox.lane_of(source, group_id), position LIMIT $4
+    ) UNION ALL (
+        SELECT * FROM lambda_inbox.inbox_parked
+        WHERE lambda_inbox.source_of(source, record) = nullif(current_setting('inbox.only_source', true), '')
+            AND consumer = $1 AND status IN ('stored', 'due') AND lambda_inbox.lane_of(source, group_id) + 0 BETWEEN $2 AND $3
+        ORDER BY lambda_inbox.lane_of(source, group_id) + 0, position LIMIT $4
+    )) AS p
 $$;
 
--- Before a batch: which of its records have failed before. A row without an id says that records are stored or due.
+-- Runs before a batch, and returns which of its records have failed before. An extra row without an ID means that the consumer has stored
+-- or due records. A stored, parked or due record is acknowledged to its source, so finding one waits for the synchronous standbys.
 CREATE OR REPLACE FUNCTION lambda_inbox.failed_before(consumer text, ids uuid[])
 RETURNS TABLE (id uuid, failures integer, is_parked boolean)
-LANGUAGE sql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
-    SELECT p.id, p.failures, p.status <> 'failing' FROM lambda_inbox.inbox_parked AS p WHERE p.id = ANY ($2)
-    UNION ALL
-    SELECT NULL, 0, true FROM lambda_inbox.waiting_in($1, -9223372036854775808, 9223372036854775807, 1)
-$$;
+LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
+BEGIN
+    IF current_setting('synchronous_standby_names') <> '' THEN
+        PERFORM lambda_inbox.flush(), set_config('inbox.has_flushed', 'yes', true)
+        FROM lambda_inbox.inbox_parked AS p WHERE p.id = ANY ($2) AND p.status <> 'failing' LIMIT 1;
+    END IF;
+    RETURN QUERY
+        SELECT p.id, p.failures, p.status <> 'failing' FROM lambda_inbox.inbox_parked AS p WHERE p.id = ANY ($2)
+        UNION ALL
+        SELECT NULL, 0, true FROM lambda_inbox.waiting_in($1, -9223372036854775808, 9223372036854775807, 1);
+END $$;
 
--- Whether a group has stored or due records. Its new records must then be stored behind them. The texts are in UTF-8.
+-- Returns whether a group has stored or due records, in which case its new records must be stored behind them. The strings are UTF-8.
 CREATE OR REPLACE FUNCTION lambda_inbox.is_group_waiting(consumer text, source bytea, group_id bytea) RETURNS boolean
 LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 DECLARE
@@ -78,7 +163,7 @@ BEGIN
     RETURN its_lane <> 0 AND EXISTS (SELECT FROM lambda_inbox.waiting_in(consumer, its_lane, its_lane, 1));
 END $$;
 
--- The time of a consumer's latest key. The time-ordered table has no index for that, so only its newest records count.
+-- Returns the time of a consumer's newest key. The time-ordered table has no index for this, so only its newest rows are searched.
 CREATE OR REPLACE FUNCTION lambda_inbox.last_commit(consumer text) RETURNS timestamptz
 LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 DECLARE
@@ -96,7 +181,8 @@ BEGIN
     RETURN greatest(keyed, by_time, '-infinity');
 END $$;
 
--- The rule. Counts a failure of a record that has a row, and returns its new status. note_record explains the arguments.
+-- Counts a failure of a record that has a row, and returns its new status. A record is blamed for failing only if the consumer is shown to
+-- work, so that an outage or a bad release doesn't park a whole stream. note_record() explains the arguments.
 CREATE OR REPLACE FUNCTION lambda_inbox.judge_record(
     row_id uuid, why text, is_hopeless boolean, error_code text, neighbours text, is_expiring boolean,
     patience_seconds bigint, may_overtake boolean
@@ -169,15 +255,18 @@ BEGIN
     RETURN verdict;
 END $$;
 
--- Notes a record that has not committed, and returns its status. The texts are in UTF-8.
+-- Saves a record that has not committed, and returns its status. The strings are UTF-8.
 --
---   id           Null if nothing tells the record from another. Its failures cannot be counted then, so it never stays failing.
---   cause        failed; hopeless if it can never succeed; not_run if time, a lock or an outage is the cause; behind if it must wait in
---                this table; started if this only counts a start; cut_short if it ran from this table, and was stopped
---                before it had most of the function's time.
+--   id           Null if nothing distinguishes the record from others. Its failures can't be counted then, so it never stays failing.
+--   cause        failed     The handler has failed.
+--                hopeless   The record can never succeed.
+--                not_run    A timeout, a lock or an outage has prevented the attempt.
+--                behind     The record must wait in this table behind others.
+--                started    The call only counts the start of an attempt.
+--                cut_short  The record ran from this table, and was stopped before it had most of the function's time.
 --   error_code   The SQLSTATE, if a statement has failed.
---   neighbours   processed if a record of its batch has committed in this invocation, duplicate if in an earlier one, or null.
---   is_expiring  Whether its source would soon discard it.
+--   neighbours   'processed' if another record of the batch has committed in this invocation, 'duplicate' if in an earlier one, or null.
+--   is_expiring  Whether the source would soon discard the record.
 CREATE OR REPLACE FUNCTION lambda_inbox.note_record(
     consumer text, id uuid, source bytea, message_id bytea, key bytea, group_id bytea, reason bytea, record bytea,
     cause text, error_code text, neighbours text, is_expiring boolean, patience_seconds bigint, may_overtake boolean
@@ -213,7 +302,7 @@ BEGIN
     RETURN it.status;
 END $$;
 
--- Parks the due records again that are behind one that has failed in its retry. Returns how many, which is 5,000 at most.
+-- If a retried record has failed again, parks the due records behind it in its group, up to 5,000. Returns their number.
 CREATE OR REPLACE FUNCTION lambda_inbox.stop_retry(consumer text, lane bigint) RETURNS integer
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 DECLARE
@@ -233,11 +322,11 @@ BEGIN
     RETURN parked;
 END $$;
 
--- The next stored or due records, for an invocation that ends in so many seconds. Only one invocation has records of a lane at a
--- time, which keeps their order. If it dies, they are taken one by one, and a record whose invocation dies again has failed.
+-- Leases up to 100 stored or due records to an invocation that ends in `seconds`. Only one invocation at a time has the records of a lane,
+-- which keeps their order. If that invocation crashes, the records are leased one at a time, and a second crash counts as a failure.
 --
--- is_repeat says that an earlier delivery had finished the invocation's batch. A record of this table may have killed that one before
--- it could answer. So it gets none then, or its partition might never go on.
+-- `is_repeat` means that an earlier delivery had already finished the invocation's batch. A record from this table may have crashed that
+-- invocation before it could respond. So this one gets no records while a lease is outstanding, or its partition might never advance.
 CREATE OR REPLACE FUNCTION lambda_inbox.take_records(
     consumer text, seconds bigint, is_repeat boolean, patience_seconds bigint, may_overtake boolean
 ) RETURNS TABLE (id uuid, record bytea)
@@ -315,8 +404,33 @@ BEGIN
     SELECT t.id, t.record FROM taken AS t ORDER BY t.position;
 END $$;
 
--- After a batch: deletes the rows of records that are proven to have committed, and gives back those that were taken and did not
--- run. Of the latter, only take_due has parked any.
+-- Like take_records(), but only for one source, whose name is UTF-8. A function may have a handler for each of its streams under one
+-- consumer name, so a record must run only after a batch from its own source, or if an event names that source.
+CREATE OR REPLACE FUNCTION lambda_inbox.take_from(
+    source bytea, consumer text, seconds bigint, is_repeat boolean, patience_seconds bigint, may_overtake boolean
+) RETURNS TABLE (id uuid, record bytea) LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM set_config('inbox.only_source', left(lambda_inbox.readable(source), 500), true);
+    RETURN QUERY SELECT * FROM lambda_inbox.take_records(consumer, seconds, is_repeat, patience_seconds, may_overtake);
+    PERFORM set_config('inbox.only_source', '', true);
+END $$;
+
+-- Lists the sources of a consumer's stored and due records, by jumping from one source to the next in the index.
+CREATE OR REPLACE FUNCTION lambda_inbox.waiting_sources(consumer text) RETURNS SETOF text
+LANGUAGE sql STABLE SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
+    WITH RECURSIVE present (name) AS (
+        SELECT '' COLLATE "C"
+        UNION ALL
+        SELECT further.* FROM present, LATERAL (
+            SELECT lambda_inbox.source_of(source, record) FROM lambda_inbox.inbox_parked
+            WHERE consumer = $1 AND status IN ('stored', 'due') AND lambda_inbox.source_of(source, record) > name
+            ORDER BY 1 LIMIT 1) AS further
+    )
+    SELECT name FROM present OFFSET 1
+$$;
+
+-- Runs after a batch. Deletes the rows of the records that are proven to have committed, and ends the lease of those that didn't run.
+-- Schema version 10 marked a leased record as parked, so such a record becomes due again.
 CREATE OR REPLACE FUNCTION lambda_inbox.release_records(committed uuid[], not_run uuid[]) RETURNS void
 LANGUAGE sql SET enable_seqscan = off SET jit = off AS $$
     DELETE FROM lambda_inbox.inbox_parked WHERE id = ANY ($1);
@@ -324,23 +438,3 @@ LANGUAGE sql SET enable_seqscan = off SET jit = off AS $$
         status = CASE WHEN status = 'parked' AND running_until IS NOT NULL THEN 'due' ELSE status END
     WHERE id = ANY ($2);
 $$;
-
--- They have the caller's rights, so the grants on the tables decide.
-GRANT EXECUTE ON FUNCTION lambda_inbox.lane_of, lambda_inbox.waiting_in, lambda_inbox.is_group_waiting, lambda_inbox.last_commit,
-    lambda_inbox.judge_record, lambda_inbox.note_record, lambda_inbox.stop_retry, lambda_inbox.take_records TO PUBLIC;
-
--- Whoever may retry records needs the new columns for that.
-DO $$
-DECLARE
-    retrier text;
-BEGIN
-    FOR retrier IN
-        SELECT grantee::regrole::text FROM pg_attribute, aclexplode(attacl)
-        WHERE attrelid = 'lambda_inbox.inbox_parked'::regclass AND attname = 'status' AND privilege_type = 'UPDATE' AND grantee <> 0
-    LOOP
-        EXECUTE format(
-            'GRANT UPDATE (reason, running_until, last_commit, strikes, runs_alone, stops_retry) ON lambda_inbox.inbox_parked TO %s', retrier);
-    END LOOP;
-END $$;
-
-INSERT INTO lambda_inbox.migration (version, description) VALUES (17, 'blame') ON CONFLICT DO NOTHING;

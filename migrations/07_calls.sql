@@ -1,27 +1,73 @@
--- A call's record says what kind of result it has, and which scope has made the call. A role that only publishes no longer needs to
--- read the outbox.
+-- Records the calls that `once` makes to services without idempotency keys. The caller commits an attempt on a second connection,
+-- makes the call, and commits its result. A row without a result therefore means that the service may or may not have acted.
 --
--- Four functions get optional arguments, so the functions of earlier releases can still call them. Their former versions are
--- dropped, because such a call would otherwise be ambiguous.
+-- The functions run with the owner's privileges, so that existing roles need no new grants. A role that may insert keys may record
+-- calls, and a role that may delete keys may list, resolve and prune them.
 --
--- This file is complete SQL for the default schema. For another schema the migrator replaces the
--- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+-- The functions disable sequential scans and sorting, because a plan that was made for a tiny table would otherwise read all rows
+-- after the table has grown.
 
 DO $$
 BEGIN
-    -- IF NOT EXISTS would lock the table in each run.
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'lambda_inbox.inbox_call'::regclass AND attname = 'result_kind') THEN
-        ALTER TABLE lambda_inbox.inbox_call
+    -- IF NOT EXISTS would print a notice in each run.
+    IF to_regclass('lambda_inbox.inbox_call') IS NULL THEN
+        CREATE TABLE lambda_inbox.inbox_call (
+            consumer text COLLATE "C" NOT NULL,
+            name text COLLATE "C" NOT NULL,
+            id text COLLATE "C" NOT NULL,
+            -- The caller chooses this ID, so that it can repeat a query whose response was lost.
+            attempt uuid NOT NULL,
+            started_at timestamptz NOT NULL,
+            -- Until the attempt is this old, its call may still be running.
+            check_after_seconds float8 NOT NULL,
+            -- The service's reference, such as a charge ID. It is null while the outcome is unknown.
+            result text,
+            -- When the result was last stored, resolved or returned. Its retention counts from this time.
+            used_at timestamptz,
             -- `text`, `json`, or `missing` if the result is empty because it could not be stored. If the kind is null,
             -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
-            ADD result_kind text,
+            result_kind text,
             -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
-            ADD scope text COLLATE "C";
+            scope text COLLATE "C",
+            PRIMARY KEY (id, name, consumer)
+        ) WITH (autovacuum_vacuum_scale_factor = 0.02, autovacuum_analyze_scale_factor = 0.02);
+        CREATE INDEX inbox_call_attempt ON lambda_inbox.inbox_call (attempt) WHERE result IS NULL;
+        CREATE INDEX inbox_call_unknown ON lambda_inbox.inbox_call (consumer, started_at) WHERE result IS NULL;
+        CREATE INDEX inbox_call_used_at ON lambda_inbox.inbox_call (consumer, used_at) WHERE used_at IS NOT NULL;
     END IF;
 END $$;
 
-DROP FUNCTION IF EXISTS lambda_inbox.begin_call(text, text, text, uuid, float8, uuid), lambda_inbox.end_call(text, text, text, uuid, bytea),
-    lambda_inbox.resolve_call(uuid, boolean, text), lambda_inbox.replace_result(uuid, text, boolean, text);
+-- The first step of begin_call() and end_call(). It validates the caller and the arguments, locks the call, and makes the COMMIT wait
+-- for the disk and the synchronous standbys. It returns the ID as it is stored.
+CREATE OR REPLACE FUNCTION lambda_inbox.lock_call(consumer text, name text, id text) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    caller name := coalesce(nullif(current_setting('role'), 'none')::name, session_user);
+    call_id text := lambda_inbox.stored_id(id);
+BEGIN
+    IF NOT has_table_privilege(caller, 'lambda_inbox.inbox', 'INSERT')
+        AND has_table_privilege(caller, to_regclass('lambda_inbox.inbox_by_time'), 'INSERT') IS NOT TRUE
+    THEN
+        RAISE insufficient_privilege USING MESSAGE = 'recording a call requires the INSERT privilege on the table inbox';
+    -- A transaction that holds a claim has written its key.
+    ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE active_sql_transaction USING MESSAGE = 'a call cannot be recorded in a transaction that has already written, such as '
+            'the message''s, because a rollback would erase the record: once needs a second connection, such as a spare one in a pool';
+    ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512)
+        IS NOT TRUE
+    THEN
+        RAISE invalid_parameter_value USING MESSAGE =
+            'a call needs a name of 1 to 128 bytes and an ID of 1 to 512 bytes, such as ''charge'' and the order''s ID';
+    -- The same test as in claim().
+    ELSIF call_id LIKE '%000000000000%' AND call_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE invalid_parameter_value USING MESSAGE =
+            'the call''s ID is an all-zero UUID, which does not tell calls apart: let the producer set a real ID';
+    END IF;
+    -- A row lock is not enough. If a caller gives up on begin_call(), its end_call() must wait for an INSERT that it cannot see yet.
+    PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda_inbox.inbox_call', consumer, name, call_id), 0));
+    PERFORM lambda_inbox.flush();
+    RETURN call_id;
+END $$;
 
 -- Decides whether the caller may make a call, and if so, records `attempt`. `replaces` is an earlier attempt for which `check` has
 -- reported that the service did not act. A caller that has no time for a call passes a null `attempt`, and one that shares the call
@@ -129,8 +175,36 @@ BEGIN
     RETURN json_build_object('result', stored.result, 'kind', stored.result_kind);
 END $$;
 
--- Records what an operator has found out about an attempt. If the service has acted, `once` returns `result` from now on. If it has not,
--- the next delivery makes the call.
+-- Returns JSON with the `attempt` of a call. If a handler cannot decode a result, its error names the attempt for replace_result().
+CREATE OR REPLACE FUNCTION lambda_inbox.find_attempt(consumer text, name text, id text) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $$
+DECLARE
+    call_id text := lambda_inbox.lock_call($1, $2, $3);
+BEGIN
+    RETURN json_build_object('attempt', (SELECT attempt FROM lambda_inbox.inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
+END $$;
+
+-- Lists the calls that have no result, by consumer and oldest first. The first two arguments are optional filters. A call may still be
+-- running before its `running_until`.
+CREATE OR REPLACE FUNCTION lambda_inbox.unknown_calls(only_consumer text DEFAULT NULL, only_attempt uuid DEFAULT NULL, max_rows integer DEFAULT 1000)
+RETURNS TABLE (consumer text, name text, id text, attempt uuid, started_at timestamptz, running_until timestamptz)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $$
+BEGIN
+    IF NOT lambda_inbox.may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'listing calls requires the DELETE privilege on the table inbox, which the prune''s role has';
+    END IF;
+    RETURN QUERY SELECT c.consumer, c.name, c.id, c.attempt, c.started_at, c.started_at + make_interval(secs => c.check_after_seconds)
+    FROM (
+        (SELECT * FROM lambda_inbox.inbox_call AS c WHERE $2 IS NULL AND c.result IS NULL AND ($1 IS NULL OR c.consumer = $1)
+        ORDER BY c.consumer, c.started_at LIMIT $3)
+        UNION ALL
+        SELECT * FROM lambda_inbox.inbox_call AS c WHERE c.attempt = $2 AND c.result IS NULL AND (c.consumer = $1) IS NOT FALSE
+    ) AS c;
+END $$;
+
+-- Records what an operator has found out about an attempt. If the service has acted, pass true, the result and its kind ('text' or
+-- 'json'), and `once` returns that result from now on. If it has not, pass only false, and the next delivery makes the call.
 CREATE OR REPLACE FUNCTION lambda_inbox.resolve_call(attempt uuid, is_done boolean, result text DEFAULT '', kind text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $$
 #variable_conflict use_column
@@ -142,6 +216,8 @@ BEGIN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF is_done AND $3 = '' AND $4 IS NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'pass the result that the call returns, or if that is an empty string, also pass the kind text';
     ELSIF $4 NOT IN ('text', 'json') THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text or json';
     ELSIF octet_length(convert_to($3, 'UTF8')) > 256 * 1024 THEN
@@ -194,105 +270,3 @@ BEGIN
     END LOOP;
     PERFORM lambda_inbox.flush();
 END $$;
-
--- Handles a message whose ID is already in the outbox, because its handler runs for a second time. Returns whether that row has the
--- same content, and if so, queues it again if it was sent. The attribute `traceparent` is ignored, because it differs on each run.
--- The function has the owner's privileges, so that a tenant's role can publish without being able to read other tenants' messages.
--- It does not check its caller, who must know the message's ID and content, and can only cause a duplicate.
-CREATE OR REPLACE FUNCTION lambda_inbox.publish_again(id uuid, group_id text, body text, attributes jsonb) RETURNS boolean
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT FROM lambda_inbox.outbox AS o
-        WHERE o.id = $1 AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM ($2, $3, $4 - 'traceparent')
-    ) THEN
-        RETURN false;
-    END IF;
-    -- A row that an operator has skipped stays skipped. A waiting row is not locked, because a sender may hold its lock.
-    UPDATE lambda_inbox.outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
-    WHERE o.id = $1 AND o.status = 'sent';
-    RETURN true;
-END $$;
-
--- As in file 23, but with publish_again().
-CREATE OR REPLACE FUNCTION lambda_inbox.publish(
-    -- The ARN of a queue or a topic.
-    destination text,
-    body text,
-    -- Texts and numbers.
-    attributes jsonb DEFAULT '{}',
-    -- FIFO queues and topics need it.
-    group_id text DEFAULT NULL,
-    delay_seconds integer DEFAULT 0,
-    -- X-Ray's trace header.
-    trace text DEFAULT NULL,
-    -- For a receiver with the time-ordered layout.
-    fresh_id boolean DEFAULT false,
-    -- The destination's MaximumMessageSize in bytes, if it is not AWS's default.
-    maximum_size integer DEFAULT NULL,
-    OUT id uuid,
-    OUT row_id uuid
-)
-LANGUAGE plpgsql AS $$
-#variable_conflict use_variable
-DECLARE
-    cause json := nullif(current_setting('inbox.cause', true), '');
-    counts jsonb := coalesce(nullif(current_setting('inbox.published', true), ''), '{}');
-    number integer := coalesce((counts ->> destination)::integer, 0) + 1;
-    -- Version 4 has the same variant, and random bits in all the places that we keep.
-    fresh uuid := lpad(to_hex(floor(1000 * extract(epoch FROM clock_timestamp()))::bigint), 12, '0') || '7'
-        || right(replace(gen_random_uuid()::text, '-', ''), 19);
-    refusal text;
-    place bigint;
-BEGIN
-    attributes := coalesce(attributes, '{}');
-    group_id := nullif(group_id, '');
-    delay_seconds := coalesce(delay_seconds, 0);
-    refusal := lambda_inbox.why_unsendable(destination, body, attributes, group_id, delay_seconds, maximum_size);
-    IF refusal IS NOT NULL THEN
-        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = refusal;
-    END IF;
-
-    -- Without a fingerprint, a key that is used again would get an old id, and the receiver would skip a new message.
-    IF fresh_id IS NOT TRUE AND cause ->> 3 IS NOT NULL THEN
-        id := lambda_inbox.outbox_id(cause ->> 0, cause ->> 1, cause ->> 2, decode(cause ->> 3, 'hex'), destination, number);
-        PERFORM set_config('inbox.published', (counts || jsonb_build_object(destination, number))::text, true);
-    END IF;
-    id := coalesce(id, fresh);
-    row_id := id;
-
-    -- The trigger of file 7 replaces a negative place during the COMMIT. A serializable transaction takes its place at once,
-    -- because what the trigger reads would put it in conflict with all other publishers.
-    IF right(destination, 5) = '.fifo' THEN
-        IF current_setting('transaction_isolation') <> 'serializable' AND EXISTS (
-            SELECT FROM pg_trigger WHERE tgrelid = 'lambda_inbox.outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A'
-        ) THEN
-            place := -nextval('lambda_inbox.outbox_position');
-        ELSE
-            PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda' || '_inbox/outbox', destination, group_id), 0));
-            place := nextval('lambda_inbox.outbox_position');
-        END IF;
-    END IF;
-
-    INSERT INTO lambda_inbox.outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
-    VALUES (id, destination, group_id, body, attributes, delay_seconds, nullif(trace, ''), place) ON CONFLICT DO NOTHING;
-    IF FOUND THEN
-        RETURN;
-    END IF;
-
-    -- The handled message's key was forgotten or pruned, and the row of its first run is still there.
-    IF NOT lambda_inbox.publish_again(id, group_id, body, attributes) THEN
-        -- The receiver gets both under one id, so it reports a mismatch instead of processing both.
-        row_id := fresh;
-        INSERT INTO lambda_inbox.outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
-        VALUES (row_id, destination, group_id, body, attributes || jsonb_build_object('inbox-id', id), delay_seconds,
-            nullif(trace, ''), place);
-    END IF;
-END $$;
-
--- Default privileges may have revoked this.
-GRANT EXECUTE ON FUNCTION lambda_inbox.begin_call(text, text, text, uuid, float8, uuid, text),
-    lambda_inbox.end_call(text, text, text, uuid, bytea, text, text), lambda_inbox.resolve_call(uuid, boolean, text, text),
-    lambda_inbox.replace_result(uuid, text, boolean, text, text), lambda_inbox.publish_again(uuid, text, text, jsonb) TO PUBLIC;
-
-INSERT INTO lambda_inbox.migration (version, description) VALUES (30, 'result kinds') ON CONFLICT DO NOTHING;

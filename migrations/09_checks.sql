@@ -1,18 +1,33 @@
--- What a consumer asks at its first batch, and then every ten minutes: is its name shared or new, does Citus lack its script, and
--- has its prune stopped? No message depends on the answer.
+-- Configuration checks. A consumer calls check_consumer() for its first batch and then every ten minutes, to find out whether its name is
+-- shared or has changed, whether Citus is set up, and whether its prune has stopped. A prune calls check_prune() after each run.
 --
--- This file is complete SQL for the default schema. For another schema the migrator replaces the
--- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+-- Planning the long queries takes milliseconds in a new session, and they usually find nothing. So each one runs only if a short query
+-- shows that it could find something. The functions that use inbox_reader have the owner's privileges, so that a role needs no grant on it.
 
+-- The Lambda functions that use each consumer name, and the queues or streams that they read. Two functions with the same name would skip
+-- each other's messages: see "Two functions under one name" in docs/guide/operating.md.
 DO $$
 BEGIN
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'lambda_inbox.inbox_reader'::regclass AND attname = 'quarters') THEN
-        -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
-        ALTER TABLE lambda_inbox.inbox_reader ADD quarters timestamptz[] NOT NULL DEFAULT '{}';
+    -- Not with IF NOT EXISTS, which prints a notice in each run.
+    IF to_regclass('lambda_inbox.inbox_reader') IS NULL THEN
+        CREATE TABLE lambda_inbox.inbox_reader (
+            consumer text COLLATE "C",
+            function_name text COLLATE "C",
+            queue text COLLATE "C",
+            first_seen timestamptz NOT NULL DEFAULT now(),
+            last_seen timestamptz NOT NULL DEFAULT now(),
+            -- A person sets it. Two readers that both have it may share their name.
+            is_accepted boolean NOT NULL DEFAULT false,
+            -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
+            quarters timestamptz[] NOT NULL DEFAULT '{}',
+            PRIMARY KEY (consumer, function_name, queue)
+        ) WITH (autovacuum_vacuum_scale_factor = 0.02);
     END IF;
 END $$;
 
--- As in file 8, and also the functions that read one stream side by side. SQS gives a message to one of them, but a stream to each.
+-- Lists the consumer names that several functions appear to have shared by mistake in the last week, with those functions and their queues.
+-- A null selects all names. Two functions on one SQS queue are harmless, because SQS delivers a message to only one of them, but a stream
+-- delivers it to both.
 CREATE OR REPLACE FUNCTION lambda_inbox.shared_names(only_consumer text) RETURNS TABLE (consumer text, readers text)
 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
     WITH seen AS (
@@ -47,7 +62,7 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
     GROUP BY consumer ORDER BY consumer
 $$;
 
--- As in file 8, but it notes the quarter of an hour.
+-- Records that a function reads a queue under a consumer name. Returns a warning if the name is shared, or else null.
 CREATE OR REPLACE FUNCTION lambda_inbox.note_reader(consumer text, function_name text, queue text) RETURNS text
 LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '250ms' AS $$
 #variable_conflict use_column
@@ -55,7 +70,8 @@ DECLARE
     this_quarter timestamptz := date_bin('15 minutes', now(), 'epoch');
 BEGIN
     -- People read these texts in a terminal, and paste the name into SQL.
-    IF $1 !~ '^[A-Za-z0-9_.:/-]{1,128}$' OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
+    -- The name's length is tested separately, because a pattern with {1,128} is slow to compile.
+    IF $1 !~ '^[A-Za-z0-9_.:/-]+$' OR octet_length($1) > 128 OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'give a consumer''s name as claim() takes it, and at most 512 bytes of printable text for function and queue';
     END IF;
@@ -72,6 +88,10 @@ BEGIN
         DO UPDATE SET last_seen = now(), quarters = (this_quarter || array_remove(r.quarters, this_quarter))[:96];
         DELETE FROM lambda_inbox.inbox_reader WHERE last_seen < now() - interval '90 days' AND NOT is_accepted;
     END IF;
+    -- shared_names() reports a name only if two different functions have used it, and at most one of them is the caller.
+    IF NOT EXISTS (SELECT FROM lambda_inbox.inbox_reader WHERE consumer = $1 AND function_name <> $2) THEN
+        RETURN NULL;
+    END IF;
     RETURN (
         SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '
             'it as a duplicate, and ITS WORK NEVER HAPPENS. Give each function a name of its own. A new name has no keys, so '
@@ -80,12 +100,16 @@ BEGIN
         FROM lambda_inbox.shared_names($1));
 END $$;
 
--- The name under which a function has read this queue before, if it has changed in the last hour and the keys were not copied.
+-- Returns the name under which a function has read this queue before, if it has changed in the last hour and the keys were not copied.
 -- `own_names` are those of all inboxes in the process, because a function may give each message to several.
 CREATE OR REPLACE FUNCTION lambda_inbox.former_name(consumer text, function_name text, queue text, own_names text[]) RETURNS text
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 #variable_conflict use_column
 BEGIN
+    -- The result is a row of `other` below, which has this same condition.
+    IF NOT EXISTS (SELECT FROM lambda_inbox.inbox_reader WHERE (function_name, queue) = ($2, $3) AND consumer <> ALL (own_names)) THEN
+        RETURN NULL;
+    END IF;
     RETURN (
         WITH other AS (
             SELECT * FROM lambda_inbox.inbox_reader WHERE (function_name, queue) = ($2, $3) AND consumer <> ALL (own_names)
@@ -104,8 +128,58 @@ BEGIN
                     WHERE message_id = oldest.message_id AND source = oldest.source AND (consumer = former.consumer) IS TRUE)));
 END $$;
 
--- Three alarms watch gauges that the prune writes every hour. If it has missed a run, the consumer writes them under the prune's
--- name, so that these alarms still work. This returns that name and the gauges by their group, or null if the prune runs.
+-- Records that a prune function has finished a run. Returns JSON's null, unless a name in `consumers` seems to be wrong. In that case it
+-- returns a `warning`, and in `records` the parked_backlog() that includes the consumers that were probably meant.
+--
+-- A consumer that has never had a message is unknown too, so a name counts as wrong only if an active consumer has no prune.
+CREATE OR REPLACE FUNCTION lambda_inbox.check_prune(consumers text[], function_name text) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s' SET enable_seqscan = off
+SET enable_sort = off SET jit = off AS $$
+#variable_conflict use_column
+DECLARE
+    is_any_unknown boolean := EXISTS (
+        SELECT FROM unnest(consumers) AS name
+        WHERE name <> '*' AND lambda_inbox.last_commit(name) = '-infinity'
+            AND NOT EXISTS (SELECT FROM lambda_inbox.inbox_reader WHERE consumer = name));
+    is_any_of_another boolean := EXISTS (SELECT FROM lambda_inbox.inbox_retention WHERE consumer = ANY (consumers) AND function_name <> $2);
+    unpruned text[];
+BEGIN
+    IF NOT lambda_inbox.may_delete_keys() THEN
+        RETURN 'null';
+    END IF;
+    UPDATE lambda_inbox.inbox_retention SET function_name = $2, reported_at = now() WHERE consumer = ANY (consumers) AND $2 IS NOT NULL;
+    IF consumers = '{*}' THEN
+        RETURN 'null';
+    END IF;
+    -- Jumps from one consumer to the next in the index.
+    WITH RECURSIVE present (name) AS (
+        (SELECT consumer FROM lambda_inbox.inbox ORDER BY consumer LIMIT 1)
+        UNION ALL
+        SELECT further.consumer FROM present, LATERAL (
+            SELECT consumer FROM lambda_inbox.inbox WHERE consumer > name ORDER BY consumer LIMIT 1) AS further
+    ), active AS (
+        SELECT name FROM present WHERE lambda_inbox.last_commit(name) > now() - interval '7 days'
+        UNION SELECT consumer FROM lambda_inbox.inbox_reader WHERE last_seen > now() - interval '7 days'
+    )
+    SELECT array_agg(name ORDER BY name) INTO unpruned FROM active
+    WHERE name <> ALL (consumers)
+        -- A prune runs at least daily. What this function has declared under an earlier configuration does not count.
+        AND NOT EXISTS (
+            SELECT FROM lambda_inbox.inbox_retention
+            WHERE consumer IN (name, '*') AND declared_at > now() - interval '2 days' AND (function_name = $2) IS NOT TRUE)
+        AND (is_any_unknown OR is_any_of_another OR EXISTS (
+            -- A function has had one of our names, and has gone on under this one.
+            SELECT FROM lambda_inbox.inbox_reader AS ours JOIN lambda_inbox.inbox_reader AS later USING (function_name, queue)
+            WHERE ours.consumer = ANY (consumers) AND later.consumer = name AND later.last_seen > ours.last_seen + interval '1 hour'));
+    RETURN CASE WHEN unpruned IS NULL THEN 'null' ELSE json_build_object(
+        'warning', format('this prune names %s, but nobody prunes the keys of %s. Give the prune the name that the handler gives to '
+            'its inbox: see "The prune does not finish" in the guide "Operating"',
+            array_to_string(consumers, ', '), array_to_string(unpruned[:10], ', ')),
+        'records', lambda_inbox.parked_backlog(consumers || unpruned)::json)::text END;
+END $$;
+
+-- Three alarms watch gauges that the prune publishes every hour. If the prune has missed a run, the consumer publishes them under the
+-- prune's name, so that these alarms still work. Returns that name and the gauges, or null if the prune is running.
 CREATE OR REPLACE FUNCTION lambda_inbox.gauges_of_stopped_prune(consumer text) RETURNS json
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -135,20 +209,28 @@ BEGIN
     RETURN json_build_object('function_name', prune.function_name, 'gauges', json_build_object('prune', records, 'outbox', outbox));
 END $$;
 
--- Answers with JSON. `warnings` has a text for each metric that the consumer must count. Call it outside of any transaction, and
--- ignore its errors.
+-- Runs a consumer's checks. Returns JSON, in which `warnings` has a message for each metric that the consumer must increment. Call it
+-- outside of any transaction, and ignore its errors.
 CREATE OR REPLACE FUNCTION lambda_inbox.check_consumer(consumer text, function_name text, queue text, own_names text[])
 RETURNS text LANGUAGE plpgsql SET lock_timeout = '250ms' AS $$
 DECLARE
     shared text := lambda_inbox.note_reader(consumer, function_name, queue);
     former text := lambda_inbox.former_name(consumer, function_name, queue, own_names);
     lacks_script boolean;
+    prune json;
 BEGIN
     IF to_regclass('pg_dist_partition') IS NOT NULL THEN
         lacks_script := NOT EXISTS (SELECT FROM pg_dist_partition WHERE logicalrelid = to_regclass('lambda_inbox.inbox_two_phase'))
             OR EXISTS (
                 SELECT FROM pg_class AS c WHERE oid IN (to_regclass('lambda_inbox.inbox'), to_regclass('lambda_inbox.inbox_by_time'))
                     AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'two_phase' AND tgenabled = 'A'));
+    END IF;
+    -- gauges_of_stopped_prune() returns null unless it finds a prune function's row without a report in the last 75 minutes.
+    IF EXISTS (
+        SELECT FROM lambda_inbox.inbox_retention AS r
+        WHERE r.function_name IS NOT NULL AND (r.reported_at > now() - interval '75 minutes') IS NOT TRUE
+    ) THEN
+        prune := lambda_inbox.gauges_of_stopped_prune(consumer);
     END IF;
     RETURN json_strip_nulls(json_build_object(
         'warnings', json_build_object(
@@ -159,10 +241,5 @@ BEGIN
             'boundary_violations', CASE WHEN lacks_script THEN
                 'this database has Citus, and citus_two_phase.sql is not in effect, so a crash can process a message twice. Run that '
                 'script on the coordinator. The command `migrate --print-citus` of inboxctl or of the package prints it' END),
-        'prune', lambda_inbox.gauges_of_stopped_prune(consumer)))::text;
+        'prune', prune))::text;
 END $$;
-
-GRANT EXECUTE ON FUNCTION lambda_inbox.former_name(text, text, text, text[]), lambda_inbox.gauges_of_stopped_prune(text),
-    lambda_inbox.check_consumer(text, text, text, text[]) TO PUBLIC;
-
-INSERT INTO lambda_inbox.migration (version, description) VALUES (21, 'consumer checks') ON CONFLICT DO NOTHING;

@@ -1,0 +1,543 @@
+-- Claims. To claim a message is to insert its key in the transaction that has the message's effect, so that both commit or neither does.
+--
+-- 1. The claim inserts the key. If the key exists, the message is a duplicate. If another delivery is inserting it, the claim waits.
+-- 2. The handler does its work in the same transaction.
+-- 3. The inbox verifies that this transaction is still open, and commits it. A trigger rejects any other COMMIT.
+-- 4. If the result of the COMMIT is unknown, or the message was a duplicate, a lookup decides whether it is acknowledged.
+--
+-- Node and Python call claim_message(), prove() and look_up(). Other languages call claim() and has_committed(). Rust runs its own
+-- prepared statements on the same table, under the same trigger.
+
+-- One row for each message whose effect has committed. The row's presence is the whole protocol, so there is no "in progress" state,
+-- no attempt counter and no body.
+--
+-- The length of `fingerprint` also tells the trigger how the claim may commit. Each hash has 32 bytes.
+--
+--   version, hashes            Only the inbox commits. A claim without a hash has four zero bytes instead.
+--   version, hashes, 1 byte    The same, but the COMMIT may skip waiting for the disk ("one flush"), so a reader must call flush().
+--   version, hashes, 2 bytes   The caller commits.
+--   one zero byte              The caller commits, and the claim has no hash.
+DO $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox') AND attname = 'transport_message_id') THEN
+        CREATE TABLE lambda_inbox.inbox (
+            -- Byte order (COLLATE "C"): a C library upgrade must never change what the unique index
+            -- considers equal, and ids that differ in one byte are different ids.
+            consumer             text        COLLATE "C" NOT NULL,
+            source               text        COLLATE "C" NOT NULL,
+            message_id           text        COLLATE "C" NOT NULL,
+            -- SQS SentTimestamp; null where the record carried none.
+            sent_at              timestamptz,
+            -- The database's clock, which is also the one that prunes.
+            processed_at         timestamptz NOT NULL DEFAULT now(),
+            -- A committed verdict, never a state of progress.
+            status               text        COLLATE "C" NOT NULL DEFAULT 'processed',
+            -- One version byte, then a hash of the body.
+            fingerprint          bytea       NOT NULL,
+            -- The SQS MessageId of the delivery that won; null where that is message_id itself.
+            transport_message_id text        COLLATE "C",
+
+            -- The column that differs most comes first, so that the index compares one text and not three. No CHECK constraints:
+            -- Postgres parses each of them again for every statement.
+            CONSTRAINT inbox_pkey PRIMARY KEY (message_id, source, consumer)
+        ) WITH (
+            -- Inserts all day, deletes in one prune: the defaults, which wait for a fifth of the table to
+            -- change, would let a large inbox bloat for weeks and freeze late.
+            autovacuum_vacuum_scale_factor        = 0.02,
+            autovacuum_vacuum_insert_scale_factor = 0.05,
+            autovacuum_analyze_scale_factor       = 0.02
+        );
+
+        -- Serves the prune, which deletes one consumer's oldest keys at a time.
+        CREATE INDEX inbox_processed_at ON lambda_inbox.inbox (consumer, processed_at);
+    END IF;
+END $$;
+
+-- Returns an ID as it is stored. A UUID is trimmed and lowercased, because producers write the same UUID in several ways, and other
+-- IDs are unchanged. The pattern costs more than inserting a key, so it is skipped for IDs that it cannot change.
+CREATE OR REPLACE FUNCTION lambda_inbox.stored_id(id text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN octet_length(id) < 36 OR octet_length(id) = 36 AND lower(id COLLATE "C") = id THEN id ELSE coalesce(
+        lower(substring(id FROM
+        '^[[:space:]]*([0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12})[[:space:]]*$')), id) END
+$$;
+
+-- Claims a message from any language: see docs/reference/schema.md#other-languages. Call it first in the message's transaction:
+--
+--     BEGIN;
+--     SELECT lambda_inbox.claim('payments', '059f36b4-87a3-44ab-83d2-661975830a7d');
+--     UPDATE account SET balance = balance + 10 WHERE id = 7;
+--     COMMIT;
+--
+-- Returns true if the message is new. If it returns false, the message was processed before, so roll back, because a COMMIT fails.
+-- If another delivery is in progress, it waits up to 250 ms and then fails with lock_not_available. Outside a transaction it fails too,
+-- because the key would be stored without the effect.
+--
+-- It shares no helper with claim_message(), because a role that calls it may lack EXECUTE on other functions.
+CREATE OR REPLACE FUNCTION lambda_inbox.claim(
+    -- The name of what processes the message. Two consumers of one message each have their own effect.
+    consumer text,
+    -- What is the same for each delivery of the message, and different for each message: the SQS MessageId, or an id that the
+    -- producer sets.
+    message_id text,
+    -- Whose ids these are: sqs for a MessageId, else a name of yours.
+    source text DEFAULT 'sqs',
+    -- When the message was sent.
+    sent_at timestamptz DEFAULT NULL,
+    -- The SQS MessageId, if message_id is something else.
+    delivery text DEFAULT NULL,
+    -- When the server ends the transaction, should the program hang or be frozen in the middle of it.
+    time_left interval DEFAULT '15 minutes'
+) RETURNS boolean
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+DECLARE
+    id text := lambda_inbox.stored_id(claim.message_id);
+    this text := concat_ws(' ', claim.consumer, claim.source, id);
+    claimed text := coalesce(current_setting('inbox.claimed', true), '');
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    is_new boolean;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF claimed <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF claim.consumer !~ '^[A-Za-z0-9_.:/-]{1,128}$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'the consumer''s name must be 1 to 128 letters, digits and - _ . : /';
+    ELSIF least(length(btrim(id)), length(btrim(claim.source))) = 0
+        OR greatest(octet_length(id), octet_length(claim.source)) > 512
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
+    -- We cannot take `delivery` instead, because the caller asks has_committed() for this id. A MessageId is all zeros only in
+    -- events that were written by hand.
+    ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId, as the latest packages for Node and Python do';
+    END IF;
+
+    -- The second makes the trigger look at our row, whatever the transaction has written before.
+    PERFORM set_config('inbox.claimed', this, true), set_config('inbox.has_rows', '', true),
+        set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
+        set_config('lock_timeout', '250ms', true);
+    -- Without a hash of the body, which the caller would have to compute as the Rust library does.
+    INSERT INTO lambda_inbox.inbox (consumer, source, message_id, sent_at, fingerprint, transport_message_id)
+    VALUES (claim.consumer, claim.source, id, claim.sent_at, decode('00', 'hex'), nullif(claim.delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    is_new := FOUND;
+    IF NOT is_new THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO lambda_inbox.inbox (consumer, source, message_id, status, fingerprint)
+        VALUES (claim.consumer, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+    END IF;
+
+    PERFORM set_config('lock_timeout', lock_timeout, true),
+        set_config('inbox.claimed', CASE WHEN is_new THEN this ELSE '' END, true);
+    PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+            least(nullif(current_setting(name)::interval, '0'), claim.time_left), '1 ms')))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    RETURN is_new;
+END $$;
+
+-- Claims a message for Node and Python. Unlike claim(), it stores the body's fingerprint, which is a version byte followed by hashes,
+-- or null for none. Returns the transaction's ID, or null for a duplicate, whose transaction then cannot commit. If another delivery
+-- holds the key for longer than `wait`, it fails with lock_not_available.
+--
+-- The transaction can commit only after prove(). With `caller_commits`, any later query can commit it, as after claim().
+--
+-- This runs for every message, so it uses the cheaper of equivalent forms: an assignment instead of PERFORM, date_part() instead of
+-- extract(), and patterns without a repetition count.
+CREATE OR REPLACE FUNCTION lambda_inbox.claim_message(
+    consumer text, message_id text, source text, fingerprint bytea, sent_at timestamptz, delivery text,
+    time_left interval, wait interval, status text, caller_commits boolean
+) RETURNS text
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+DECLARE
+    id text := lambda_inbox.stored_id($2);
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
+    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
+        ELSE coalesce(hashes, decode('00000000', 'hex')) END;
+    unused text;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF current_setting('inbox.claimed', true) <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF $1 ~ '[^A-Za-z0-9_.:/-]' OR octet_length($1) NOT BETWEEN 1 AND 128 OR btrim(id) = '' OR btrim($3) = ''
+        OR greatest(octet_length(id), octet_length($3)) > 512 OR octet_length($4) % 32 <> 1 OR $9 NOT IN ('processed', 'ignored')
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'give consumer, message_id and source as claim() takes them, a fingerprint of one byte and hashes of 32 '
+                'bytes, and the status processed or ignored';
+    -- The same test as in claim().
+    ELSIF $3 <> 'sqs' AND id LIKE '%000000000000%'
+        AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$'
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId';
+    END IF;
+
+    -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
+    -- its ids from inbox.cause.
+    unused := set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true);
+    unused := set_config('inbox.has_rows', '', true);
+    unused := set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true);
+    IF caller_commits THEN
+        unused := set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true);
+    END IF;
+    unused := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::int::text, true);
+    INSERT INTO lambda_inbox.inbox (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id)
+    VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    IF NOT FOUND THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO lambda_inbox.inbox (consumer, source, message_id, status, fingerprint)
+        VALUES ($1, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+        PERFORM set_config('inbox.claimed', '', true);
+        id := NULL;
+    END IF;
+
+    unused := set_config('lock_timeout', lock_timeout, true);
+    -- A shorter timeout of the session stays.
+    IF current_setting('statement_timeout') = '0' AND current_setting('idle_in_transaction_session_timeout') = '0' THEN
+        unused := set_config('idle_in_transaction_session_timeout',
+            set_config('statement_timeout', greatest(1, 1000 * date_part('epoch', time_left))::int::text, true), true);
+    ELSE
+        PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+                least(nullif(current_setting(name)::interval, '0'), time_left), '1 ms')))::int::text, true)
+        FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    END IF;
+    RETURN CASE WHEN id IS NOT NULL THEN pg_current_xact_id()::text END;
+END $$;
+
+-- Sets statement_timeout for Rust's handlers, unless the session has a shorter one, and returns true. Unlike SET, this does not make
+-- RDS Proxy pin the session.
+CREATE OR REPLACE FUNCTION lambda_inbox.limit_statement_time(milliseconds integer, is_local boolean) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('statement_timeout')::interval BETWEEN '1 ms' AND milliseconds * interval '1 ms' THEN
+        RETURN true;
+    END IF;
+    RETURN set_config('statement_timeout', milliseconds::text, is_local) IS NOT NULL;
+END $$;
+
+-- Verifies that the open transaction is still the one of claim_message(), and allows it to commit. If the COMMIT is in the same query
+-- and that query succeeds, the claim has committed. Otherwise only look_up() can tell.
+--
+-- With `looks_for_writes`, it returns 'wrote' if the transaction has written to a table other than inbox and outbox, or else 'nothing'.
+CREATE OR REPLACE FUNCTION lambda_inbox.prove(transaction_id text, looks_for_writes boolean) RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF pg_current_xact_id_if_assigned()::text IS DISTINCT FROM coalesce(transaction_id, '') THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'the transaction of the claim has ended before the handler returned: remove the handler''s own COMMIT or '
+                'ROLLBACK';
+    END IF;
+    PERFORM set_config('inbox.proven', transaction_id, true);
+    IF NOT looks_for_writes THEN
+        RETURN 'proven';
+    ELSIF EXISTS (
+        SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+        WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND relkind IN ('r', 'p', 'f', 'm') AND relation <> 'lambda_inbox.inbox'::regclass
+            AND relation IS DISTINCT FROM to_regclass('lambda_inbox.outbox')
+    ) THEN
+        RETURN 'wrote';
+    END IF;
+    RETURN 'nothing';
+END $$;
+
+-- Makes the commit trigger reject this transaction if its handler takes a lock too late to protect its reads, and returns true. It
+-- records the locks that the session already holds, so that the trigger ignores them. There can be such locks if the caller has begun
+-- the transaction, or if an earlier user of the session has left an advisory lock behind.
+CREATE OR REPLACE FUNCTION lambda_inbox.watch_locks(is_callers_transaction boolean) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    level text := current_setting('transaction_isolation');
+BEGIN
+    IF level IN ('repeatable read', 'serializable') THEN
+        PERFORM set_config('inbox.earlier_locks', ARRAY(
+            SELECT concat_ws('/', relation, classid, objid, objsubid, mode) FROM pg_locks
+            WHERE (is_callers_transaction OR level = 'repeatable read') AND pid = pg_backend_pid() AND locktype IN ('relation', 'advisory')
+        )::text, true);
+    END IF;
+    RETURN true;
+END $$;
+
+-- The commit trigger, which runs when a transaction with a claim commits. A handler's own COMMIT would store the key with only a part
+-- of the effect, so the trigger accepts only the inbox's COMMIT, which has the transaction's ID in its text or follows prove(). If the
+-- caller commits, it rejects a duplicate and a claim outside a transaction. It also sets synchronous_commit, and checks for late locks.
+--
+-- The function uses nothing in our schema, because the handler may have switched to a role without privileges on it.
+CREATE OR REPLACE FUNCTION lambda_inbox.refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused text;
+    late_lock text;
+BEGIN
+    -- Above READ COMMITTED, the claim has taken the snapshot, so a read after a lock misses what the lock's previous holder
+    -- changed. Rust asks for this check with a comment in its COMMIT, and the packages with watch_locks().
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
+        strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
+        OR current_setting('inbox.earlier_locks', true) <> '')
+    THEN
+        WITH held AS MATERIALIZED (
+            SELECT locktype, relation, classid, objid, objsubid, mode FROM pg_locks WHERE pid = pg_backend_pid()
+        )
+        SELECT CASE WHEN locktype = 'advisory' THEN 'an advisory lock' ELSE coalesce(
+            (SELECT 'a lock on the table ' || oid::regclass::text FROM pg_class WHERE oid = relation), 'a lock on a table that it has dropped or rewritten')
+        END
+        INTO late_lock FROM held
+        WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND CASE locktype
+            -- No other session can have changed a temporary table, or one that this transaction has created. DDL never updates
+            -- the row of the system column ctid, so its age is zero for a new table, or negative if one of up to a million
+            -- subtransactions has created it. A dropped table has no rows in the catalog, so it counts.
+            WHEN 'relation' THEN (
+                SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(a.xmin) NOT BETWEEN -1000000 AND 0
+                FROM pg_class AS c LEFT JOIN pg_attribute AS a ON attrelid = c.oid AND attname = 'ctid' WHERE c.oid = relation
+            ) IS NOT FALSE
+            -- Among SERIALIZABLE transactions, the server itself detects the outdated read. If the outbox has lost its trigger,
+            -- publishing takes an advisory lock, which we cannot tell from the handler's.
+            WHEN 'advisory' THEN current_setting('transaction_isolation') = 'repeatable read' AND NOT EXISTS (
+                SELECT FROM held AS written JOIN pg_class AS c ON c.oid = written.relation
+                WHERE written.mode = 'RowExclusiveLock' AND relname = 'outbox'
+                    AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = TG_RELID)
+                    AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'outbox_place' AND tgenabled = 'A'))
+            END
+            AND concat_ws('/', relation, classid, objid, objsubid, mode)
+                <> ALL (coalesce(nullif(current_setting('inbox.earlier_locks', true), ''), '{}')::text[])
+        LIMIT 1;
+        IF FOUND THEN
+            RAISE EXCEPTION USING
+                ERRCODE = 'invalid_transaction_state',
+                CONSTRAINT = 'no_late_locks',
+                MESSAGE = format('the handler took %s after its %s transaction had taken its snapshot, so it may have read '
+                    'outdated rows, and nothing was stored: if no read relies on the lock, as with TRUNCATE, enable the option '
+                    'allow_late_locks. If locks or FOR UPDATE cover every row that the handler reads and then updates, choose READ COMMITTED '
+                    'instead, with the option isolation_level or in your own BEGIN. In Node, these are allowLateLocks and isolationLevel',
+                    late_lock, upper(current_setting('transaction_isolation')));
+        END IF;
+    END IF;
+
+    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        AND current_setting('synchronous_commit') <> 'remote_apply'
+    THEN
+        -- An assignment takes less time than PERFORM.
+        unused := set_config('synchronous_commit', 'off', true);
+        RETURN NULL;
+    END IF;
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0
+        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text AND NEW.status <> 'duplicate'
+    THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 AND octet_length(NEW.fingerprint) % 32 <> 3 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    END IF;
+
+    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
+    -- a later query commits, the caller has had a transaction.
+    IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
+        nullif(current_setting('inbox.claimed_at', true), '')::numeric,
+        -- A claim that began before this migration.
+        extract(epoch FROM transaction_timestamp())
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    THEN
+        IF EXISTS (
+            SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+            WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+                AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID
+        ) THEN
+            RETURN NULL;
+        END IF;
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
+        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        RAISE EXCEPTION USING
+            ERRCODE = 'no_active_sql_transaction',
+            MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
+                'the key might be stored without the effect: call it after BEGIN, and send BEGIN and COMMIT as queries of '
+                'their own; or do not claim a message if there is nothing to do';
+    END IF;
+    RAISE EXCEPTION USING
+        ERRCODE = 'no_active_sql_transaction',
+        MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+            'after BEGIN, on the same connection';
+END $$;
+
+-- The condition of the commit trigger. It limits the trigger to the first row of a claim, so that a plain INSERT or a restore commits
+-- as usual. Rust's claims have a comment in their text, and the SQL functions use a setting. That comment is split in two here, so that
+-- the migration isn't mistaken for a claim.
+--
+-- This is a function because Postgres parses a trigger's condition again for every statement. STABLE saves a snapshot for each row.
+CREATE OR REPLACE FUNCTION lambda_inbox.is_first_row_of_a_claim() RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF pg_catalog.current_setting('inbox.has_rows', true) = 'yes' THEN
+        RETURN false;
+    END IF;
+    RETURN pg_catalog.set_config('inbox.has_rows', 'yes', true) = 'yes'
+        AND (pg_catalog.strpos(pg_catalog.current_query(), '/*inbox ' || 'claim*/') > 0
+            OR pg_catalog.current_setting('inbox.claimed', true) <> '');
+END $$;
+
+-- Creates and enables the commit trigger on a table of keys, if necessary. Creating a trigger waits for the table's writers, and
+-- blocks claims meanwhile.
+CREATE OR REPLACE FUNCTION lambda_inbox.let_only_the_inbox_commit(inbox regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    name text := (SELECT relname FROM pg_class WHERE oid = inbox) || '_commit';
+    schema text := (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = inbox);
+    enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in the '
+            'guide to deploying', inbox;
+    END IF;
+    IF enabled IS NULL THEN
+        EXECUTE format(
+            'CREATE CONSTRAINT TRIGGER %I AFTER INSERT ON %s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW '
+            'WHEN (%s.is_first_row_of_a_claim()) EXECUTE FUNCTION %s.refuse_other_commits()',
+            name, inbox, schema, schema
+        );
+    END IF;
+    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    IF enabled IS DISTINCT FROM 'A' THEN
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', inbox, name);
+    END IF;
+END $$;
+
+-- A restore of the tables alone omits their triggers. Only the time-ordered layout has inbox_by_time.
+SELECT lambda_inbox.let_only_the_inbox_commit('lambda_inbox.inbox');
+SELECT lambda_inbox.let_only_the_inbox_commit(to_regclass('lambda_inbox.inbox_by_time'))
+WHERE to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL;
+
+-- flush() writes to this sequence. Its value means nothing.
+DO $$
+BEGIN
+    IF to_regclass('lambda_inbox.inbox_flush') IS NULL THEN
+        CREATE SEQUENCE lambda_inbox.inbox_flush;
+    END IF;
+END $$;
+
+-- Makes this transaction's COMMIT wait until all earlier commits are on disk and on the synchronous standbys.
+--
+-- A row can be visible before that: after a COMMIT with one flush, or if a session ended while its COMMIT waited for a standby. A crash
+-- or failover would then lose the row. So each function whose result acknowledges a message calls flush() when it finds such a row.
+-- A claim can't do so, because a duplicate's transaction rolls back, so its caller looks the key up afterwards.
+--
+-- A COMMIT waits only if its transaction has written to the write-ahead log. setval() always does, takes no row lock, and leaves
+-- nothing to vacuum. The function has the owner's privileges, so that no role needs a grant on the sequence.
+CREATE OR REPLACE FUNCTION lambda_inbox.flush() RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF current_setting('transaction_read_only') = 'off' THEN
+        PERFORM setval('lambda_inbox.inbox_flush', 1);
+    -- A standby cannot flush. It only gets what is on the primary's disk.
+    ELSIF NOT pg_is_in_recovery() THEN
+        -- A read-only transaction has only this way to write to the log. Readers of logical replication may see it.
+        PERFORM pg_logical_emit_message(true, 'inbox flush', '');
+    END IF;
+END $$;
+
+-- Returns whether a message has been processed. If it has, its key is on disk and on the synchronous standbys once this query has
+-- committed. Call it before you acknowledge a message, so that an ignored error or a forgotten COMMIT only causes a redelivery.
+-- It fails in a transaction that has written, because a transaction sees its own keys before they are committed.
+--
+-- PL/pgSQL caches a plan until the next ANALYZE, and a plan that was made for a tiny table would read all of a consumer's keys. So each
+-- lookup orders by message_id with sorting disabled, because only the primary key provides that order, whether it starts with message_id
+-- or with consumer. It uses BETWEEN, because with `=` the planner would drop the ORDER BY. JIT is disabled, because an unavoidable sort
+-- gets a cost that would trigger it. The sub-selects hide the values from the planner, which would otherwise plan every call again.
+CREATE OR REPLACE FUNCTION lambda_inbox.has_committed(consumer text, message_id text, source text DEFAULT 'sqs')
+RETURNS boolean
+LANGUAGE plpgsql STABLE SET enable_sort = off SET jit = off AS $$
+#variable_conflict use_column
+DECLARE
+    has_flushed boolean := coalesce(current_setting('inbox.has_flushed', true) = 'yes', false);
+    wanted_id text;
+    needs_flush boolean;
+BEGIN
+    -- The flush for an earlier key has given the transaction an id, too. Only the trigger sets inbox.has_rows, and it may be off.
+    IF pg_current_xact_id_if_assigned() IS NOT NULL
+        AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
+            MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
+                'commit: ask outside of it. If there should be none, a COMMIT is missing';
+    -- The same test as in claim(). A function for it would need a grant that roles may lack.
+    ELSIF has_committed.source <> 'sqs'
+        AND has_committed.message_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$'
+    THEN
+        RETURN false;
+    END IF;
+    wanted_id := lambda_inbox.stored_id($2);
+    SELECT octet_length(i.fingerprint) % 32 = 2 OR current_setting('synchronous_standby_names') <> ''
+    INTO needs_flush FROM lambda_inbox.inbox AS i
+    WHERE i.message_id BETWEEN (SELECT wanted_id) AND (SELECT wanted_id) AND i.source = $3 AND i.consumer = (SELECT $1)
+    ORDER BY i.message_id;
+    IF needs_flush AND NOT has_flushed THEN
+        PERFORM lambda_inbox.flush(), set_config('inbox.has_flushed', 'yes', true);
+    END IF;
+    RETURN needs_flush IS NOT NULL;
+END $$;
+
+-- Like has_committed(), but also compares the bodies, and returns 'new', 'duplicate' or 'mismatch'. Two fingerprints match if they share
+-- a hash. A row without a hash, or with a hash of another version, counts as a duplicate. Rust's Fingerprint has the same rule.
+CREATE OR REPLACE FUNCTION lambda_inbox.look_up(consumer text, message_id text, source text, fingerprint bytea) RETURNS text
+LANGUAGE plpgsql STABLE SET enable_sort = off SET jit = off AS $$
+#variable_conflict use_column
+DECLARE
+    wanted_id text;
+    stored bytea;
+BEGIN
+    IF NOT lambda_inbox.has_committed($1, $2, $3) THEN
+        RETURN 'new';
+    END IF;
+    wanted_id := lambda_inbox.stored_id($2);
+    SELECT i.fingerprint INTO stored FROM lambda_inbox.inbox AS i
+    WHERE i.message_id BETWEEN (SELECT wanted_id) AND (SELECT wanted_id) AND i.source = $3 AND i.consumer = (SELECT $1)
+    ORDER BY i.message_id;
+    IF octet_length($4) > 32 AND substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
+        SELECT FROM generate_series(2, octet_length($4) - 31, 32) AS ours, generate_series(2, octet_length(stored) - 31, 32) AS theirs
+        WHERE substring($4 FROM ours FOR 32) = substring(stored FROM theirs FOR 32)
+    ) THEN
+        RETURN 'mismatch';
+    END IF;
+    RETURN 'duplicate';
+END $$;

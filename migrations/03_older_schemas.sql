@@ -1,0 +1,113 @@
+-- Upgrades the tables of older schema versions, and drops their obsolete functions. On a new database, this file changes nothing.
+
+-- Version 2 created CHECK constraints. One of them rejects the row that a claim inserts for a duplicate.
+DO $$
+DECLARE
+    old record;
+BEGIN
+    FOR old IN
+        SELECT conrelid::regclass AS inbox, conname FROM pg_constraint
+        WHERE conrelid IN (to_regclass('lambda_inbox.inbox'), to_regclass('lambda_inbox.inbox_by_time')) AND contype = 'c'
+            AND conname IN ('inbox_key_not_empty', 'inbox_status', 'inbox_by_time_key_not_empty', 'inbox_by_time_status')
+    LOOP
+        EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', old.inbox, old.conname);
+    END LOOP;
+END $$;
+
+-- Version 2 could create the time-ordered table without partitions, which the prune needs. That table becomes the first partition of a
+-- new table. Postgres scans it once for this, and copies nothing.
+DO $$
+DECLARE
+    old regclass := (SELECT oid FROM pg_class WHERE oid = to_regclass('lambda_inbox.inbox_by_time') AND relkind = 'r');
+    statement text;
+BEGIN
+    IF old IS NULL THEN
+        RETURN;
+    END IF;
+    ALTER TABLE lambda_inbox.inbox_by_time RENAME TO inbox_by_time_first;
+    ALTER INDEX IF EXISTS lambda_inbox.inbox_by_time_pkey RENAME TO inbox_by_time_first_pkey;
+    DROP TRIGGER IF EXISTS inbox_by_time_commit ON lambda_inbox.inbox_by_time_first;
+    CREATE TABLE lambda_inbox.inbox_by_time (LIKE lambda_inbox.inbox_by_time_first INCLUDING ALL) PARTITION BY RANGE (sent_at);
+    PERFORM lambda_inbox.let_only_the_inbox_commit(to_regclass('lambda_inbox.inbox_by_time'));
+    -- It takes each message that SQS may still deliver, and those of the next week, as daily partitions would.
+    EXECUTE (
+        SELECT format('ALTER TABLE lambda_inbox.inbox_by_time ATTACH PARTITION %s FOR VALUES FROM (%L) TO (%L)', old,
+            date_trunc('day', least(min(sent_at), now() - interval '15 days'), 'UTC'),
+            date_trunc('day', greatest(max(sent_at), now() + interval '7 days'), 'UTC') + interval '24 hours')
+        FROM lambda_inbox.inbox_by_time_first
+    );
+    EXECUTE (SELECT format('ALTER TABLE lambda_inbox.inbox_by_time OWNER TO %s', relowner::regrole) FROM pg_class WHERE oid = old);
+    FOR statement IN
+        SELECT format('GRANT %s %s ON lambda_inbox.inbox_by_time TO %s', privilege_type, part,
+            coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+        FROM (
+            SELECT '', relacl FROM pg_class WHERE oid = old
+            UNION ALL SELECT format('(%I)', attname), attacl FROM pg_attribute WHERE attrelid = old AND NOT attisdropped
+        ) AS rights (part, acl), aclexplode(acl)
+    LOOP
+        EXECUTE statement;
+    END LOOP;
+END $$;
+
+-- Version 17 added these columns and indexes. 06_parking.sql describes them.
+DO $$
+BEGIN
+    -- Not with IF NOT EXISTS, which locks the table in each run.
+    IF to_regclass('lambda_inbox.inbox_parked') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_parked') AND attname = 'last_commit') THEN
+        ALTER TABLE lambda_inbox.inbox_parked
+            -- The consumer's latest commit when the record failed last.
+            ADD COLUMN last_commit timestamptz,
+            -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
+            ADD COLUMN strikes integer NOT NULL DEFAULT 0,
+            -- How long it was stored behind its group before it first failed. That does not count as failing.
+            ADD COLUMN queued_for interval,
+            -- When its stream stopped waiting for it.
+            ADD COLUMN waited_until timestamptz,
+            -- Whether it is taken alone, because it may kill the process or need all the time.
+            ADD COLUMN runs_alone boolean NOT NULL DEFAULT false,
+            -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
+            ADD COLUMN stops_retry boolean NOT NULL DEFAULT false;
+        -- These two have the expression of lane_of.
+        CREATE INDEX inbox_parked_lane ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
+            WHERE status IN ('stored', 'due');
+        CREATE INDEX inbox_parked_stop ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
+            WHERE stops_retry AND status = 'parked';
+        CREATE INDEX inbox_parked_parked ON lambda_inbox.inbox_parked (consumer, position) WHERE status = 'parked';
+        CREATE INDEX inbox_parked_blamed ON lambda_inbox.inbox_parked (consumer, status, last_commit) WHERE last_commit IS NOT NULL;
+        CREATE INDEX inbox_parked_waited ON lambda_inbox.inbox_parked (consumer, waited_until) WHERE waited_until IS NOT NULL;
+    END IF;
+END $$;
+
+-- Version 21 added this column.
+DO $$
+BEGIN
+    IF to_regclass('lambda_inbox.inbox_reader') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_reader') AND attname = 'quarters') THEN
+        -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
+        ALTER TABLE lambda_inbox.inbox_reader ADD quarters timestamptz[] NOT NULL DEFAULT '{}';
+    END IF;
+END $$;
+
+-- Version 30 added these columns.
+DO $$
+BEGIN
+    -- IF NOT EXISTS would lock the table in each run.
+    IF to_regclass('lambda_inbox.inbox_call') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_call') AND attname = 'result_kind') THEN
+        ALTER TABLE lambda_inbox.inbox_call
+            -- `text`, `json`, or `missing` if the result is empty because it could not be stored. If the kind is null,
+            -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
+            ADD result_kind text,
+            -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
+            ADD scope text COLLATE "C";
+    END IF;
+END $$;
+
+-- Nothing calls these functions any more.
+DROP FUNCTION IF EXISTS lambda_inbox.take_due(text, bigint),
+    lambda_inbox.note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint);
+
+-- These functions now have more arguments, with defaults. If the old signatures remained, a call that omits those would be ambiguous.
+DROP FUNCTION IF EXISTS lambda_inbox.begin_call(text, text, text, uuid, float8, uuid), lambda_inbox.end_call(text, text, text, uuid, bytea),
+    lambda_inbox.resolve_call(uuid, boolean, text), lambda_inbox.replace_result(uuid, text, boolean, text);
