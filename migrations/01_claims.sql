@@ -21,28 +21,26 @@ DO $$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox') AND attname = 'transport_message_id') THEN
         CREATE TABLE lambda_inbox.inbox (
-            -- Byte order (COLLATE "C"): a C library upgrade must never change what the unique index
-            -- considers equal, and ids that differ in one byte are different ids.
+            -- COLLATE "C" compares bytes, so that an upgrade of the C library cannot change what the unique index considers equal.
             consumer             text        COLLATE "C" NOT NULL,
             source               text        COLLATE "C" NOT NULL,
             message_id           text        COLLATE "C" NOT NULL,
-            -- SQS SentTimestamp; null where the record carried none.
+            -- SQS's SentTimestamp, or null if the record has none.
             sent_at              timestamptz,
-            -- The database's clock, which is also the one that prunes.
+            -- From the database's clock, which the prune uses too.
             processed_at         timestamptz NOT NULL DEFAULT now(),
-            -- A committed verdict, never a state of progress.
+            -- 'processed', or 'ignored' if no handler ran. It never describes work in progress.
             status               text        COLLATE "C" NOT NULL DEFAULT 'processed',
-            -- One version byte, then a hash of the body.
+            -- A version byte, followed by hashes of the body.
             fingerprint          bytea       NOT NULL,
-            -- The SQS MessageId of the delivery that won; null where that is message_id itself.
+            -- The SQS MessageId of the delivery that committed, or null if it equals message_id.
             transport_message_id text        COLLATE "C",
 
-            -- The column that differs most comes first, so that the index compares one text and not three. No CHECK constraints:
-            -- Postgres parses each of them again for every statement.
+            -- The most selective column comes first, so that the index usually compares only one string. There are no CHECK
+            -- constraints, because Postgres parses each of them again for every statement.
             CONSTRAINT inbox_pkey PRIMARY KEY (message_id, source, consumer)
         ) WITH (
-            -- Inserts all day, deletes in one prune: the defaults, which wait for a fifth of the table to
-            -- change, would let a large inbox bloat for weeks and freeze late.
+            -- The defaults wait until a fifth of the table has changed, so a large inbox would bloat for weeks and be frozen late.
             autovacuum_vacuum_scale_factor        = 0.02,
             autovacuum_vacuum_insert_scale_factor = 0.05,
             autovacuum_analyze_scale_factor       = 0.02
@@ -75,18 +73,17 @@ $$;
 --
 -- It shares no helper with claim_message(), because a role that calls it may lack EXECUTE on other functions.
 CREATE OR REPLACE FUNCTION lambda_inbox.claim(
-    -- The name of what processes the message. Two consumers of one message each have their own effect.
+    -- The consumer name. Two consumers of the same message each have their own effect.
     consumer text,
-    -- What is the same for each delivery of the message, and different for each message: the SQS MessageId, or an id that the
-    -- producer sets.
+    -- An ID that is the same for each delivery of the message: the SQS MessageId, or an ID that the producer sets.
     message_id text,
-    -- Whose ids these are: sqs for a MessageId, else a name of yours.
+    -- The scope of the ID: 'sqs' for a MessageId, or else a name that you choose.
     source text DEFAULT 'sqs',
     -- When the message was sent.
     sent_at timestamptz DEFAULT NULL,
     -- The SQS MessageId, if message_id is something else.
     delivery text DEFAULT NULL,
-    -- When the server ends the transaction, should the program hang or be frozen in the middle of it.
+    -- After this time, the server ends the transaction of a caller that hangs or is frozen.
     time_left interval DEFAULT '15 minutes'
 ) RETURNS boolean
 LANGUAGE plpgsql AS $$
@@ -98,7 +95,7 @@ DECLARE
     lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
     is_new boolean;
 BEGIN
-    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    -- An earlier delivery of this same message may have left the transaction open, with its work in it.
     IF claimed <> '' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
             MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
@@ -111,25 +108,25 @@ BEGIN
     THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
-    -- We cannot take `delivery` instead, because the caller asks has_committed() for this id. A MessageId is all zeros only in
-    -- events that were written by hand.
+    -- We cannot use `delivery` instead, because the caller passes this ID to has_committed(). A MessageId is all zeros only in
+    -- handwritten events.
     ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
                 'each event, and claim this message by its MessageId, as the latest packages for Node and Python do';
     END IF;
 
-    -- The second makes the trigger look at our row, whatever the transaction has written before.
+    -- Clearing inbox.has_rows makes the trigger fire for our row, whatever the transaction has written before.
     PERFORM set_config('inbox.claimed', this, true), set_config('inbox.has_rows', '', true),
         set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
         set_config('lock_timeout', '250ms', true);
-    -- Without a hash of the body, which the caller would have to compute as the Rust library does.
+    -- There is no hash, because the caller would have to compute it exactly as our libraries do.
     INSERT INTO lambda_inbox.inbox (consumer, source, message_id, sent_at, fingerprint, transport_message_id)
     VALUES (claim.consumer, claim.source, id, claim.sent_at, decode('00', 'hex'), nullif(claim.delivery, id))
     ON CONFLICT (message_id, source, consumer) DO NOTHING;
     is_new := FOUND;
     IF NOT is_new THEN
-        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        -- The trigger rejects this row at COMMIT, so the transaction of a duplicate can never commit.
         INSERT INTO lambda_inbox.inbox (consumer, source, message_id, status, fingerprint)
         VALUES (claim.consumer, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
     END IF;
@@ -160,12 +157,12 @@ DECLARE
     id text := lambda_inbox.stored_id($2);
     lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
     hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
-    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    -- The comment on the table explains these lengths.
     stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
         ELSE coalesce(hashes, decode('00000000', 'hex')) END;
     unused text;
 BEGIN
-    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    -- An earlier delivery of this same message may have left the transaction open, with its work in it.
     IF current_setting('inbox.claimed', true) <> '' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
             MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
@@ -185,8 +182,8 @@ BEGIN
                 'each event, and claim this message by its MessageId';
     END IF;
 
-    -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
-    -- its ids from inbox.cause.
+    -- Clearing inbox.has_rows makes the trigger fire for our row, whatever the transaction has written before. publish() derives
+    -- its IDs from inbox.cause.
     unused := set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true);
     unused := set_config('inbox.has_rows', '', true);
     unused := set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true);
@@ -198,7 +195,7 @@ BEGIN
     VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
     ON CONFLICT (message_id, source, consumer) DO NOTHING;
     IF NOT FOUND THEN
-        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        -- The trigger rejects this row at COMMIT, so the transaction of a duplicate can never commit.
         INSERT INTO lambda_inbox.inbox (consumer, source, message_id, status, fingerprint)
         VALUES ($1, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
         PERFORM set_config('inbox.claimed', '', true);
@@ -206,7 +203,7 @@ BEGIN
     END IF;
 
     unused := set_config('lock_timeout', lock_timeout, true);
-    -- A shorter timeout of the session stays.
+    -- If the session has a shorter timeout, that one is kept.
     IF current_setting('statement_timeout') = '0' AND current_setting('idle_in_transaction_session_timeout') = '0' THEN
         unused := set_config('idle_in_transaction_session_timeout',
             set_config('statement_timeout', greatest(1, 1000 * date_part('epoch', time_left))::int::text, true), true);
@@ -328,17 +325,18 @@ BEGIN
         END IF;
     END IF;
 
-    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    -- With one flush, Rust asks to skip the wait for the disk. Only the start of the query counts, because the rest of it contains
+    -- the next message's key.
     IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
         AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
-        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        -- With remote_apply, the user wants each effect to be readable on the standbys immediately.
         AND current_setting('synchronous_commit') <> 'remote_apply'
     THEN
         -- An assignment takes less time than PERFORM.
         unused := set_config('synchronous_commit', 'off', true);
         RETURN NULL;
     END IF;
-    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    -- The role or the handler may have lowered synchronous_commit, and a crash could then lose a message that SQS has deleted.
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
@@ -352,28 +350,28 @@ BEGIN
             CONSTRAINT = 'only_the_inbox_commits',
             MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
                 'CONSTRAINTS name your constraints instead of ALL';
-    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
+    -- The remaining rows are committed by the caller: those of claim(), and those of claim_message() with caller_commits.
     ELSIF NEW.status = 'duplicate' THEN
         RAISE EXCEPTION USING
             ERRCODE = 'invalid_transaction_termination',
             MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
     END IF;
 
-    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
-    -- a later query commits, the caller has had a transaction.
+    -- Without BEGIN, the query that claims also commits, either while it runs or afterwards, when there is no current query. So if
+    -- a later query commits, the caller had a transaction.
     IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
         nullif(current_setting('inbox.claimed_at', true), '')::numeric,
-        -- A claim that began before this migration.
+        -- RESET ALL clears the setting.
         extract(epoch FROM transaction_timestamp())
     ) THEN
         RETURN NULL;
     END IF;
 
-    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
-    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
-    -- work, so what it has written, such as a line of a log, is not the work.
+    -- A single query has claimed and is committing. That is safe if it has also done the work, in which case it holds a write lock on
+    -- another table. It must also be a CALL or a DO block, or have its own BEGIN or COMMIT, because a SELECT only tells its caller
+    -- whether to start the work, even if it has written something such as a log entry.
     --
-    -- Only the first and the last word count. Between them may be values from the message.
+    -- Only the first and the last word count, because the text between them may contain values from the message.
     IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
         OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
     THEN
@@ -384,8 +382,8 @@ BEGIN
         ) THEN
             RETURN NULL;
         END IF;
-        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
-        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the latter could commit, a crash
+        -- before the work would lose the message. A NOTIFY cannot be detected here.
         RAISE EXCEPTION USING
             ERRCODE = 'no_active_sql_transaction',
             MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
@@ -424,8 +422,8 @@ DECLARE
     enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
-        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in the '
-            'guide to deploying', inbox;
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in '
+            'docs/guide/deploying.md', inbox;
     END IF;
     IF enabled IS NULL THEN
         EXECUTE format(
@@ -434,7 +432,7 @@ BEGIN
             name, inbox, schema, schema
         );
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', inbox, name);
     END IF;
@@ -469,9 +467,9 @@ BEGIN
     END IF;
     IF current_setting('transaction_read_only') = 'off' THEN
         PERFORM setval('lambda_inbox.inbox_flush', 1);
-    -- A standby cannot flush. It only gets what is on the primary's disk.
+    -- A standby needs no flush, because it only receives what is on the primary's disk.
     ELSIF NOT pg_is_in_recovery() THEN
-        -- A read-only transaction has only this way to write to the log. Readers of logical replication may see it.
+        -- This is the only way for a read-only transaction to write to the log. Logical replication clients may see the message.
         PERFORM pg_logical_emit_message(true, 'inbox flush', '');
     END IF;
 END $$;
@@ -493,14 +491,14 @@ DECLARE
     wanted_id text;
     needs_flush boolean;
 BEGIN
-    -- The flush for an earlier key has given the transaction an id, too. Only the trigger sets inbox.has_rows, and it may be off.
+    -- The flush for an earlier key also assigns a transaction ID. Only the trigger sets inbox.has_rows, and it may be disabled.
     IF pg_current_xact_id_if_assigned() IS NOT NULL
         AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
     THEN
         RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
             MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
                 'commit: ask outside of it. If there should be none, a COMMIT is missing';
-    -- The same test as in claim(). A function for it would need a grant that roles may lack.
+    -- The same test as in claim(). A shared function would need a grant that roles may lack.
     ELSIF has_committed.source <> 'sqs'
         AND has_committed.message_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$'
     THEN

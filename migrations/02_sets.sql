@@ -7,7 +7,7 @@ RETURNS TABLE (place bigint, message_id text, source text, fingerprint bytea, se
 LANGUAGE sql STABLE AS $$
     SELECT place, lambda_inbox.stored_id(it ->> 0), it ->> 1, decode(it ->> 2, 'hex'), to_timestamp((it ->> 3)::float8 / 1000), it ->> 4
     FROM jsonb_array_elements(messages) WITH ORDINALITY AS listed (it, place)
-    -- This keeps the planner from computing a column anew for each of its uses.
+    -- This keeps the planner from recomputing a column for each of its uses.
     OFFSET 0
 $$;
 
@@ -37,14 +37,14 @@ BEGIN
                 'fingerprint of one byte and hashes of 32 bytes';
     END IF;
 
-    -- The first claim sets the transaction's timeouts, and makes its COMMIT need the proof.
+    -- The first claim sets the transaction's timeouts, and makes its COMMIT require prove().
     transaction_id := lambda_inbox.claim_message(
         $1, head.message_id, head.source, head.fingerprint, head.sent_at, head.delivery, time_left, wait, 'processed', false);
     IF transaction_id IS NULL THEN
         RETURN NULL;
     END IF;
 
-    -- The id of a publication must not depend on which message is first in its set.
+    -- The ID of a published message must not depend on which message is first in the set.
     PERFORM set_config('inbox.cause', '', true);
     lock_timeout := current_setting('lock_timeout');
     PERFORM set_config('lock_timeout', greatest(1, 1000 * extract(epoch FROM wait))::int::text, true);
@@ -64,10 +64,10 @@ LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit =
 DECLARE
     letters text;
 BEGIN
-    -- It fails if the transaction has written, and so could see keys that have not committed.
+    -- This fails if the transaction has written, because it could then see keys that have not committed.
     PERFORM lambda_inbox.has_committed($1, '', 'sqs');
     SELECT string_agg(coalesce((
-        -- A key that is marked for one flush has a byte more, and so goes to look_up().
+        -- The fingerprint of a key that was committed with one flush has an extra byte, so look_up() handles that key.
         SELECT CASE WHEN i.fingerprint = m.fingerprint THEN 'd'
             ELSE left(lambda_inbox.look_up($1, m.message_id, m.source, m.fingerprint), 1) END
         FROM lambda_inbox.inbox AS i

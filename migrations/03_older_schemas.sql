@@ -29,7 +29,7 @@ BEGIN
     DROP TRIGGER IF EXISTS inbox_by_time_commit ON lambda_inbox.inbox_by_time_first;
     CREATE TABLE lambda_inbox.inbox_by_time (LIKE lambda_inbox.inbox_by_time_first INCLUDING ALL) PARTITION BY RANGE (sent_at);
     PERFORM lambda_inbox.let_only_the_inbox_commit(to_regclass('lambda_inbox.inbox_by_time'));
-    -- It takes each message that SQS may still deliver, and those of the next week, as daily partitions would.
+    -- The range covers every message that SQS may still deliver and the next seven days, as daily partitions would.
     EXECUTE (
         SELECT format('ALTER TABLE lambda_inbox.inbox_by_time ATTACH PARTITION %s FOR VALUES FROM (%L) TO (%L)', old,
             date_trunc('day', least(min(sent_at), now() - interval '15 days'), 'UTC'),
@@ -52,23 +52,15 @@ END $$;
 -- Version 17 added these columns and indexes. 06_parking.sql describes them.
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which locks the table in each run.
     IF to_regclass('lambda_inbox.inbox_parked') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_parked') AND attname = 'last_commit') THEN
         ALTER TABLE lambda_inbox.inbox_parked
-            -- The consumer's latest commit when the record failed last.
             ADD COLUMN last_commit timestamptz,
-            -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
             ADD COLUMN strikes integer NOT NULL DEFAULT 0,
-            -- How long it was stored behind its group before it first failed. That does not count as failing.
             ADD COLUMN queued_for interval,
-            -- When its stream stopped waiting for it.
             ADD COLUMN waited_until timestamptz,
-            -- Whether it is taken alone, because it may kill the process or need all the time.
             ADD COLUMN runs_alone boolean NOT NULL DEFAULT false,
-            -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
             ADD COLUMN stops_retry boolean NOT NULL DEFAULT false;
-        -- These two have the expression of lane_of.
         CREATE INDEX inbox_parked_lane ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
             WHERE status IN ('stored', 'due');
         CREATE INDEX inbox_parked_stop ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
@@ -84,7 +76,6 @@ DO $$
 BEGIN
     IF to_regclass('lambda_inbox.inbox_reader') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_reader') AND attname = 'quarters') THEN
-        -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
         ALTER TABLE lambda_inbox.inbox_reader ADD quarters timestamptz[] NOT NULL DEFAULT '{}';
     END IF;
 END $$;
@@ -92,21 +83,19 @@ END $$;
 -- Version 30 added these columns.
 DO $$
 BEGIN
-    -- IF NOT EXISTS would lock the table in each run.
     IF to_regclass('lambda_inbox.inbox_call') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_call') AND attname = 'result_kind') THEN
         ALTER TABLE lambda_inbox.inbox_call
-            -- `text`, `json`, or `missing` if the result is empty because it could not be stored. If the kind is null,
-            -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
             ADD result_kind text,
-            -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
             ADD scope text COLLATE "C";
     END IF;
 END $$;
 
 -- Nothing calls these functions any more.
 DROP FUNCTION IF EXISTS lambda_inbox.take_due(text, bigint),
-    lambda_inbox.note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint);
+    lambda_inbox.note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint),
+    lambda_inbox.find_attempt(text, text, text), lambda_inbox.prune_calls(text[], timestamptz, integer),
+    lambda_inbox.prune_results(text[], timestamptz, integer);
 
 -- These functions now have more arguments, with defaults. If the old signatures remained, a call that omits those would be ambiguous.
 DROP FUNCTION IF EXISTS lambda_inbox.begin_call(text, text, text, uuid, float8, uuid), lambda_inbox.end_call(text, text, text, uuid, bytea),

@@ -5,25 +5,25 @@ DO $$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_failure') AND attname = 'transport_message_id') THEN
         CREATE TABLE lambda_inbox.inbox_failure (
-            -- The database's clock, which is also the one that prunes.
+            -- From the database's clock, which the prune uses too.
             failed_at            timestamptz NOT NULL DEFAULT clock_timestamp(),
-            -- Not a sequence: a sequence's state is one of the things that pin a session behind RDS Proxy.
+            -- This is not a sequence, because using one makes RDS Proxy pin the session.
             id                   uuid        NOT NULL DEFAULT gen_random_uuid(),
             consumer             text        COLLATE "C" NOT NULL,
-            -- The key; both null where the record has none.
+            -- The message's key. Both columns are null if the record has none.
             source               text        COLLATE "C",
             message_id           text        COLLATE "C",
-            -- The SQS MessageId of the delivery that failed; null where the record has none.
+            -- The SQS MessageId of the delivery that failed, or null if the record has none.
             transport_message_id text        COLLATE "C",
-            -- The outcome's word: failed, poison, mismatch and so on.
+            -- The outcome, such as failed, poison or mismatch.
             outcome              text        COLLATE "C" NOT NULL,
-            -- The server's code, where a statement failed.
+            -- The error code, if a statement has failed.
             sqlstate             text        COLLATE "C",
             error                text        NOT NULL,
-            -- How often SQS had handed the message out.
+            -- How often SQS had delivered the message.
             receive_count        integer     NOT NULL,
 
-            -- Led by the time, so that the prune has its index; an identity, so that logical replication works.
+            -- The time comes first, so that the prune can use this index. Logical replication needs a primary key.
             CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
         ) WITH (
             autovacuum_vacuum_scale_factor        = 0.02,

@@ -12,13 +12,13 @@ BEGIN
         CREATE SEQUENCE lambda_inbox.outbox_position;
 
         CREATE TABLE lambda_inbox.outbox (
-            -- The message's identity for whoever receives it. A UUIDv7, so that new rows are neighbours in the index.
+            -- The ID by which the receiver recognizes the message, as a UUID of version 7.
             id            uuid        NOT NULL,
             -- The ARN of a queue or a topic.
             destination   text        COLLATE "C" NOT NULL,
             group_id      text        COLLATE "C",
-            -- The place in its group, if the destination keeps an order; else null. A publisher holds a lock on the group until it
-            -- has committed, so a later place is never visible before an earlier one.
+            -- The position in its group for a FIFO destination, or else null. A publisher holds a lock on the group until it has
+            -- committed, so a later position is never visible before an earlier one.
             position      bigint      DEFAULT nextval('lambda_inbox.outbox_position'),
             body          text        NOT NULL,
             attributes    jsonb       NOT NULL,
@@ -26,11 +26,11 @@ BEGIN
             -- X-Ray's trace header.
             trace         text,
             published_at  timestamptz NOT NULL DEFAULT now(),
-            -- waiting, parked, sent or skipped. A parked row was refused again and again, and waits for a person.
+            -- waiting, parked, sent or skipped. A parked message was refused repeatedly, and waits for an operator.
             status        text        COLLATE "C" NOT NULL DEFAULT 'waiting',
             -- When to try next.
             due_at        timestamptz NOT NULL DEFAULT now(),
-            -- How often it was refused.
+            -- How often the destination has refused the message.
             refusals      integer     NOT NULL DEFAULT 0,
             error         text,
             -- When it was sent or skipped.
@@ -44,9 +44,9 @@ BEGIN
             autovacuum_analyze_scale_factor       = 0.02
         );
 
-        -- What is to be sent, the longest due first.
+        -- Finds the unsent messages, oldest due time first.
         CREATE INDEX outbox_due ON lambda_inbox.outbox (due_at) WHERE done_at IS NULL;
-        -- Whether something of the same group must go first.
+        -- Finds the earlier unsent messages of a group.
         CREATE INDEX outbox_group ON lambda_inbox.outbox (destination, group_id, position)
         WHERE done_at IS NULL AND position IS NOT NULL;
         -- For the prune.
@@ -56,9 +56,8 @@ END $$;
 
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('lambda_inbox.outbox_salt') IS NULL THEN
-        -- One row. It gives each database ids of its own. A restore must keep it, and the owner of a clone must replace it.
+        -- The only row makes this database's message IDs unique. A restore must keep it, and a clone must replace it.
         CREATE TABLE lambda_inbox.outbox_salt (
             is_the_row boolean PRIMARY KEY DEFAULT true CHECK (is_the_row),
             salt text NOT NULL
@@ -76,7 +75,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enab
 DECLARE
     mine uuid;
 BEGIN
-    -- The first row of a transaction places the others too.
+    -- The trigger for a transaction's first row numbers its other rows too.
     IF coalesce((SELECT position FROM lambda_inbox.outbox WHERE id = NEW.id), 0) >= 0 THEN
         RETURN NULL;
     END IF;
@@ -115,21 +114,20 @@ BEGIN
         CREATE CONSTRAINT TRIGGER outbox_place AFTER INSERT ON lambda_inbox.outbox DEFERRABLE INITIALLY DEFERRED
         FOR EACH ROW WHEN (NEW.position < 0) EXECUTE FUNCTION lambda_inbox.place_published();
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         ALTER TABLE lambda_inbox.outbox ENABLE ALWAYS TRIGGER outbox_place;
     END IF;
 
-    -- Not with IF NOT EXISTS, which locks the table first.
     IF to_regclass('lambda_inbox.outbox_unplaced') IS NULL THEN
         CREATE INDEX outbox_unplaced ON lambda_inbox.outbox (position) WHERE position < 0;
     END IF;
-    -- What is to be sent to each destination that keeps no order.
+    -- Finds the unsent messages of each destination that is not FIFO.
     IF to_regclass('lambda_inbox.outbox_unordered') IS NULL THEN
         CREATE INDEX outbox_unordered ON lambda_inbox.outbox (destination, due_at)
         WHERE done_at IS NULL AND status = 'waiting' AND position IS NULL;
     END IF;
-    -- The oldest message, those that are parked, and those that could not be sent.
+    -- Finds the oldest message, the parked messages, and those whose send has failed.
     IF to_regclass('lambda_inbox.outbox_unsent') IS NULL THEN
         CREATE INDEX outbox_unsent ON lambda_inbox.outbox (status, (error IS NOT NULL), published_at) WHERE done_at IS NULL;
     END IF;
@@ -145,7 +143,7 @@ BEGIN
         CREATE CONSTRAINT TRIGGER outbox_flush AFTER INSERT ON lambda_inbox.outbox DEFERRABLE INITIALLY DEFERRED
         FOR EACH ROW EXECUTE FUNCTION lambda_inbox.flush_published();
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         ALTER TABLE lambda_inbox.outbox ENABLE ALWAYS TRIGGER outbox_flush;
     END IF;
@@ -182,7 +180,7 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
             MESSAGE = 'the table outbox_salt is empty, so the message cannot get its id: restore the row, or migrate again';
     END IF;
-    -- No text can hold a NUL, so other values never give the same bytes.
+    -- A text value cannot contain NUL, so different arguments never give the same bytes.
     hash := encode(sha256(
         convert_to(salt, 'UTF8') || nul || convert_to(consumer, 'UTF8') || nul || convert_to(source, 'UTF8') || nul
         || convert_to(message_id, 'UTF8') || nul || convert_to(destination, 'UTF8') || nul || int4send(number) || last_hash
@@ -227,7 +225,7 @@ BEGIN
             'or Amazon. in front';
     END IF;
 
-    -- Postgres writes a blank after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
+    -- Postgres writes a space after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
     size := octet_length(convert_to(concat(body, attributes), 'UTF8')) - greatest(2 * how_many - 1, 0) + 104;
     IF coalesce(body, '') = '' OR size > size_max THEN
         RETURN format('the body and the attributes have %s bytes; there must be a body, and at most %s bytes in all: put large '
@@ -264,9 +262,9 @@ CREATE OR REPLACE FUNCTION lambda_inbox.publish(
     -- The ARN of a queue or a topic.
     destination text,
     body text,
-    -- Texts and numbers.
+    -- The values are strings or numbers.
     attributes jsonb DEFAULT '{}',
-    -- FIFO queues and topics need it.
+    -- Required for FIFO queues and topics.
     group_id text DEFAULT NULL,
     delay_seconds integer DEFAULT 0,
     -- X-Ray's trace header.
@@ -284,7 +282,7 @@ DECLARE
     cause json := nullif(current_setting('inbox.cause', true), '');
     counts jsonb := coalesce(nullif(current_setting('inbox.published', true), ''), '{}');
     number integer := coalesce((counts ->> destination)::integer, 0) + 1;
-    -- Version 4 has the same variant, and random bits in all the places that we keep.
+    -- A UUID of version 4 has the same variant, and random bits in all the positions that we keep.
     fresh uuid := lpad(to_hex(floor(1000 * extract(epoch FROM clock_timestamp()))::bigint), 12, '0') || '7'
         || right(replace(gen_random_uuid()::text, '-', ''), 19);
     refusal text;
@@ -298,7 +296,7 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = refusal;
     END IF;
 
-    -- Without a fingerprint, a key that is used again would get an old id, and the receiver would skip a new message.
+    -- Without a fingerprint, a reused key would get an old ID, and the receiver would skip a new message.
     IF fresh_id IS NOT TRUE AND cause ->> 3 IS NOT NULL THEN
         id := lambda_inbox.outbox_id(cause ->> 0, cause ->> 1, cause ->> 2, decode(cause ->> 3, 'hex'), destination, number);
         PERFORM set_config('inbox.published', (counts || jsonb_build_object(destination, number))::text, true);
@@ -306,8 +304,8 @@ BEGIN
     id := coalesce(id, fresh);
     row_id := id;
 
-    -- The trigger of file 7 replaces a negative place during the COMMIT. A serializable transaction takes its place at once,
-    -- because what the trigger reads would put it in conflict with all other publishers.
+    -- place_published() replaces a negative position during the COMMIT. A serializable transaction takes its position immediately,
+    -- because what that trigger reads would put it in conflict with all other publishers.
     IF right(destination, 5) = '.fifo' THEN
         IF current_setting('transaction_isolation') <> 'serializable' AND EXISTS (
             SELECT FROM pg_trigger WHERE tgrelid = 'lambda_inbox.outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A'
@@ -435,9 +433,9 @@ BEGIN
             'deduplication_id', CASE WHEN n.position IS NOT NULL THEN n.id END,
             -- Zero would override the queue's own delay.
             'delay_seconds', CASE WHEN n.position IS NULL THEN nullif(n.delay_seconds, 0) END,
-            -- What SQS counts, at most: the types of ten attributes too, and the attribute with the id.
+            -- An upper bound of the size that SQS counts, which includes the types of ten attributes, and inbox-id.
             'size', octet_length(convert_to(n.body || n.attributes::text, 'UTF8')) + 104,
-            -- A number is text here, so that it keeps its digits.
+            -- A number is a string here, so that it keeps its digits.
             'attributes', (
                 SELECT json_object_agg(key, json_build_object(
                     'DataType', CASE jsonb_typeof(value) WHEN 'string' THEN 'String' ELSE 'Number' END, 'StringValue', value #>> '{}'))
@@ -471,7 +469,7 @@ BEGIN
     FOR answer IN
         SELECT *, (result = 'refused')::int AS refusals FROM unnest(ids, results, errors) AS answers (id, result, error)
     LOOP
-        -- The clock goes on during the transaction, and now() does not.
+        -- Unlike now(), clock_timestamp() advances during the transaction.
         UPDATE lambda_inbox.outbox AS o SET
             status = CASE
                 WHEN answer.result = 'sent' THEN 'sent'

@@ -14,7 +14,6 @@
 
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('lambda_inbox.inbox_parked') IS NULL THEN
         CREATE TABLE lambda_inbox.inbox_parked (
             -- A hash of the consumer, the record's id and its body.
@@ -22,33 +21,33 @@ BEGIN
             consumer text COLLATE "C" NOT NULL,
             -- The order in which records run again.
             position bigint GENERATED ALWAYS AS IDENTITY,
-            -- failing: the source still delivers it. parked: it waits for a person. due: it runs again after the next batch.
+            -- failing, stored, parked or due.
             status text COLLATE "C" NOT NULL,
             -- The source's own key, such as kafka:payments and 0:41:1766570400123.
             source text COLLATE "C" NOT NULL,
             message_id text COLLATE "C",
-            -- The id of the inbox's key, if the record has one.
+            -- The ID in the record's inbox key, if it has one.
             key text COLLATE "C",
             group_id text COLLATE "C",
             reason text NOT NULL,
             failures integer NOT NULL,
             first_failed_at timestamptz NOT NULL DEFAULT now(),
             last_failed_at timestamptz NOT NULL DEFAULT now(),
-            -- Set while an invocation runs it again, and after one that has died.
+            -- The end of the lease. It is set while an invocation retries the record, and stays set if that invocation crashes.
             running_until timestamptz,
             -- JSON in UTF-8, with the body and the headers in base64.
             record bytea NOT NULL,
-            -- The consumer's latest commit when the record failed last.
+            -- The time of the consumer's latest commit when the record last failed.
             last_commit timestamptz,
-            -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
+            -- The number of consecutive failures or crashes before each of which the consumer had committed another record.
             strikes integer NOT NULL DEFAULT 0,
-            -- How long it was stored behind its group before it first failed. That does not count as failing.
+            -- How long the record waited behind its group before it first failed. That time does not count as failing.
             queued_for interval,
-            -- When its stream stopped waiting for it.
+            -- When the stream stopped waiting for the record.
             waited_until timestamptz,
-            -- Whether it is taken alone, because it may kill the process or need all the time.
+            -- Whether the record is leased alone, because it may crash the process or need all of the function's time.
             runs_alone boolean NOT NULL DEFAULT false,
-            -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
+            -- Whether the record has failed in an operator's retry. The due records behind it in its group are then parked again.
             stops_retry boolean NOT NULL DEFAULT false
         ) WITH (autovacuum_vacuum_scale_factor = 0.02);
         CREATE INDEX inbox_parked_order ON lambda_inbox.inbox_parked (consumer, position);
@@ -56,7 +55,7 @@ BEGIN
         CREATE INDEX inbox_parked_running ON lambda_inbox.inbox_parked (running_until) WHERE running_until IS NOT NULL;
         CREATE INDEX inbox_parked_message ON lambda_inbox.inbox_parked (message_id);
         CREATE INDEX inbox_parked_key ON lambda_inbox.inbox_parked (key);
-        -- These two have the expression of lane_of.
+        -- The next two indexes use the expression of lane_of().
         CREATE INDEX inbox_parked_lane ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
             WHERE status IN ('stored', 'due');
         CREATE INDEX inbox_parked_stop ON lambda_inbox.inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
@@ -69,7 +68,7 @@ END $$;
 
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which locks the table first. IS TRUE keeps the queries for one status away from this index.
+    -- IS TRUE keeps the queries for a single status from using this index.
     IF to_regclass('lambda_inbox.inbox_parked_waiting') IS NULL THEN
         CREATE INDEX inbox_parked_waiting ON lambda_inbox.inbox_parked (consumer, first_failed_at) WHERE (status <> 'parked') IS TRUE;
     END IF;
@@ -80,15 +79,15 @@ CREATE OR REPLACE FUNCTION lambda_inbox.source_of(source text, record bytea) RET
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     backslash CONSTANT text := chr(92);
-    -- Stands for a backslash of the JSON, which has no control characters.
+    -- A placeholder for a backslash in the JSON, which contains no control characters.
     mark CONSTANT text := chr(1);
     in_ascii text;
 BEGIN
     IF source NOT IN ('rabbitmq', 'activemq') THEN
         RETURN left(source, 500);
     END IF;
-    -- Postgres reads no JSON that has a NUL, or a letter that the database's encoding lacks. So we write such bytes in octal, and
-    -- take the backslash from each Unicode escape.
+    -- Postgres cannot parse JSON that has a NUL, or a character that the database's encoding lacks. So we write such bytes in octal,
+    -- and remove the backslash from each Unicode escape.
     in_ascii := replace(encode(record, 'escape'), backslash || backslash, mark);
     in_ascii := replace(replace(in_ascii, mark || mark, backslash || '134'), mark || 'u', 'u');
     in_ascii := replace(replace(in_ascii, backslash, backslash || backslash), mark, backslash);
@@ -102,7 +101,7 @@ END $$;
 DO $$
 BEGIN
     IF to_regclass('lambda_inbox.inbox_parked_source') IS NULL THEN
-        -- With "+ 0", the planner cannot take inbox_parked_lane in its place, and read the rows of all other sources.
+        -- "+ 0" keeps the planner from using inbox_parked_lane instead, which would read the rows of all other sources.
         CREATE INDEX inbox_parked_source ON lambda_inbox.inbox_parked (
             consumer, lambda_inbox.source_of(source, record), (coalesce(hashtextextended(source || group_id, 0), 0) + 0), position)
         WHERE status IN ('stored', 'due');
@@ -122,7 +121,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE AS $$
     SELECT lambda_inbox.lane_of(p.source, p.group_id), p.id, p.position, p.status, octet_length(p.record),
         coalesce(p.running_until <= now(), false), p.runs_alone, p.last_failed_at,
-        -- A record has a pause of so many seconds if it kills the process, is slow, or fails while others commit.
+        -- The retry delay in seconds, for a record that crashes the process, is slow, or fails while others commit.
         CASE WHEN p.status = 'due' OR p.running_until IS NOT NULL THEN NULL
             WHEN p.runs_alone AND p.strikes > 0 THEN 600 WHEN p.runs_alone OR p.strikes > 0 THEN 30 END
     FROM ((
@@ -188,9 +187,9 @@ CREATE OR REPLACE FUNCTION lambda_inbox.judge_record(
     patience_seconds bigint, may_overtake boolean
 ) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 DECLARE
-    -- So many records may be parked between two commits, although nothing shows that the consumer works.
+    -- This many records may be parked between two commits without any evidence that the consumer works.
     handful CONSTANT integer := 5;
-    -- A missing table, column, function or right, a full disk, no free connection, a lock, a standby, an I/O error.
+    -- A missing table, column, function or privilege, a full disk, too many connections, a lock, a standby or an I/O error.
     is_of_the_database boolean := coalesce(error_code ~ '^(42...|3F000|53[013]00|55P03|25006|58...)$', false);
     it record;
     seconds numeric;
@@ -218,7 +217,7 @@ BEGIN
     is_hopeless := is_hopeless AND NOT is_of_the_database;
     has_had_its_time := is_hopeless OR it.failures >= 3 AND seconds >= patience_seconds;
     is_to_blame := has_had_its_time AND (
-        -- One strike is not enough: during a deployment, the release before still commits for a moment.
+        -- One strike is not enough, because the previous release still commits for a moment during a deployment.
         it.strikes >= 2
         OR is_hopeless AND neighbours IS NOT DISTINCT FROM 'processed'
         OR NOT is_of_the_database AND NOT EXISTS (
@@ -233,12 +232,12 @@ BEGIN
     verdict := CASE
         WHEN it.status = 'parked' OR (is_to_blame OR it.status = 'due') AND may_overtake THEN 'parked'
         WHEN is_to_blame OR it.status <> 'failing' THEN 'stored'
-        -- The consumer works, so the stream waits once, and not for each record.
+        -- The consumer works, so the stream waits only once instead of for each record.
         WHEN is_alive AND has_had_its_time THEN 'stored'
         WHEN it.failures >= 2 AND waited_at IS NOT NULL AND (is_alive OR committed_at > waited_at) THEN 'stored'
         -- The source would soon discard it. The template's mappings give up after 1,000 retries.
         WHEN is_expiring AND it.failures >= 3 OR it.failures >= 500 THEN 'stored'
-        -- Only the next batch can show that this one is bad, and the consumer is not.
+        -- Only the next batch can show whether the record or the consumer is at fault.
         WHEN it.failures >= 3 AND seconds >= greatest(3600, patience_seconds) THEN 'stored'
         ELSE 'failing' END;
 
@@ -277,9 +276,9 @@ DECLARE
     has_failed boolean := cause IN ('failed', 'hopeless', 'cut_short');
     it record;
 BEGIN
-    -- The source forgets the record, so its row must outlive a crash of the server.
+    -- The source may discard the record, so its row must survive a crash of the server.
     PERFORM set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply';
-    -- Otherwise each shard would park its own handful.
+    -- Without this lock, each shard could park its own five records.
     PERFORM pg_advisory_xact_lock(hashtextextended('lambda_inbox.inbox_parked ' || consumer, 0)) WHERE has_failed;
     INSERT INTO lambda_inbox.inbox_parked AS p (consumer, id, source, message_id, key, group_id, reason, record, status, failures)
     VALUES ($1, row_id, lambda_inbox.readable($3), left(lambda_inbox.readable($4), 512), left(lambda_inbox.readable($5), 512),
@@ -289,7 +288,7 @@ BEGIN
         reason = CASE p.status WHEN 'failing' THEN why ELSE p.reason END, failures = p.failures + excluded.failures
     RETURNING p.status, p.failures INTO it;
     IF cause = 'cut_short' AND it.status = 'stored' THEN
-        -- It may be merely slow.
+        -- The record may just be slow.
         UPDATE lambda_inbox.inbox_parked AS p SET running_until = NULL, runs_alone = true, strikes = 0, reason = why WHERE p.id = row_id;
     ELSIF has_failed THEN
         it.status := lambda_inbox.judge_record(row_id, why, cause = 'hopeless', error_code, neighbours, is_expiring, patience_seconds, may_overtake);
@@ -332,7 +331,7 @@ CREATE OR REPLACE FUNCTION lambda_inbox.take_records(
 ) RETURNS TABLE (id uuid, record bytea)
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 DECLARE
-    -- We look at a thousand lanes at most. So we begin anywhere, and go round.
+    -- We search at most 1,000 lanes, so we start at a random lane and wrap around.
     origin bigint := (random() - 0.5) * 1.8e19;
     first_lane bigint := origin;
     last_lane bigint := 9223372036854775807;
@@ -368,7 +367,7 @@ BEGIN
         EXIT WHEN cardinality(lanes) = 100;
     END LOOP;
 
-    -- Records without a group do not wait for each other, so we pass those that have a pause.
+    -- Records without a group do not wait for each other, so we skip those whose retry delay has not passed.
     WITH next AS (
         SELECT w.* FROM unnest(lanes) AS l (lane), LATERAL (
             SELECT r.*, row_number() OVER () AS rank FROM lambda_inbox.waiting_in($1, l.lane, l.lane, 5000) AS r
@@ -398,7 +397,7 @@ BEGIN
     ids := CASE WHEN head.suspect IS NULL THEN head.ids ELSE ARRAY[head.suspect] END;
     RETURN QUERY WITH taken AS (
         UPDATE lambda_inbox.inbox_parked AS p SET running_until = now() + $2 * interval '1 second', runs_alone = head.suspect IS NOT NULL
-        -- A person may have skipped it just now. CASE keeps the planner from reading the index of all that wait.
+        -- An operator may have just skipped the record. CASE keeps the planner from reading the index of all waiting records.
         WHERE p.id = ANY (ids) AND CASE p.status WHEN 'parked' THEN false ELSE true END RETURNING p.id, p.record, p.position
     )
     SELECT t.id, t.record FROM taken AS t ORDER BY t.position;

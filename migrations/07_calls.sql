@@ -9,7 +9,6 @@
 
 DO $$
 BEGIN
-    -- IF NOT EXISTS would print a notice in each run.
     IF to_regclass('lambda_inbox.inbox_call') IS NULL THEN
         CREATE TABLE lambda_inbox.inbox_call (
             consumer text COLLATE "C" NOT NULL,
@@ -150,11 +149,7 @@ BEGIN
         RETURN json_build_object('result', NULL);
     END IF;
     BEGIN
-        -- Callers without a kind mark a complete result of more than 512 bytes with the byte 0xFF, as file 27 explains.
-        new_result := CASE
-            WHEN octet_length($5) <= (CASE WHEN $6 IS NULL THEN 512 ELSE 256 * 1024 END) THEN convert_from($5, 'UTF8')
-            WHEN get_byte($5, 0) = 255 AND octet_length($5) <= 1 + 256 * 1024 THEN convert_from(substr($5, 2), 'UTF8')
-        END;
+        new_result := CASE WHEN octet_length($5) <= 256 * 1024 THEN convert_from($5, 'UTF8') END;
     EXCEPTION WHEN data_exception THEN
         new_result := NULL;
     END;
@@ -173,15 +168,6 @@ BEGIN
         RETURN json_build_object('result', new_result, 'kind', new_kind);
     END IF;
     RETURN json_build_object('result', stored.result, 'kind', stored.result_kind);
-END $$;
-
--- Returns JSON with the `attempt` of a call. If a handler cannot decode a result, its error names the attempt for replace_result().
-CREATE OR REPLACE FUNCTION lambda_inbox.find_attempt(consumer text, name text, id text) RETURNS text
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $$
-DECLARE
-    call_id text := lambda_inbox.lock_call($1, $2, $3);
-BEGIN
-    RETURN json_build_object('attempt', (SELECT attempt FROM lambda_inbox.inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
 END $$;
 
 -- Lists the calls that have no result, by consumer and oldest first. The first two arguments are optional filters. A call may still be

@@ -8,18 +8,17 @@
 -- long, and a prune with a wrong consumer name can detect that nobody prunes the real consumer.
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('lambda_inbox.inbox_retention') IS NULL THEN
         CREATE TABLE lambda_inbox.inbox_retention (
             -- '*' stands for a prune of all consumers.
             consumer text COLLATE "C" PRIMARY KEY,
-            -- Without the 12 hours that each prune adds. Both are null if no prune has named the consumer.
+            -- The retention, without the 12 hours that each prune adds. Both columns are null if no prune has listed the consumer.
             seconds float8,
             declared_at timestamptz,
-            -- The last Lambda function that has named it, and when that one last got to the end of a run.
+            -- The last Lambda function that has listed the consumer, and when that function last finished a run.
             function_name text COLLATE "C",
             reported_at timestamptz,
-            -- The time of the newest key that was deleted. A longer retention does not bring it back, so the redrive asks for this.
+            -- The time of the newest deleted key. The redrive checks this, because a longer retention does not restore deleted keys.
             pruned_until timestamptz
         ) WITH (autovacuum_vacuum_scale_factor = 0.02);
     END IF;
@@ -137,8 +136,8 @@ END $$;
 -- `source_lifetime` is how long a message can be redelivered: its time in the queue or stream, plus its time in the DLQ. SQL cannot ask
 -- the source, so the caller must state it. A shorter retention is rejected.
 --
--- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row doesn't have the key's source, so
--- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this a single index lookup. Keys that stay don't count towards `max_rows`,
+-- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row lacks the key's source, so
+-- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this one index lookup. Keys that stay don't count towards `max_rows`,
 -- or a caller that never passes `after` would not get past them.
 --
 -- Returns JSON with these fields:
@@ -165,7 +164,7 @@ DECLARE
     -- A job that ignores `next` still keeps up if each message makes this many calls.
     results_per_key CONSTANT integer := 4;
 BEGIN
-    -- No source keeps messages for less, and Postgres reads '18' as 18 seconds.
+    -- No source keeps messages for less than a minute, and Postgres reads '18' as 18 seconds.
     IF needed < 60 THEN
         RAISE invalid_parameter_value USING MESSAGE = format(
             'source_lifetime is %s seconds; say how long a message can come again, with a unit, such as ''18 days''', needed);
@@ -178,7 +177,7 @@ BEGIN
     IF NOT lambda_inbox.may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune declares by itself. If it prunes all consumers, it names each here, although they are not its own.
+    -- Rust's prune records its retention itself, because a prune of all consumers lists each one here without being responsible for it.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM lambda_inbox.note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;
@@ -361,52 +360,3 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET e
             ORDER BY first_failed_at LIMIT 1))), 0)
     )::text FROM present WHERE consumers IS NULL OR name = ANY (consumers)
 $$;
-
--- Deletes up to `max_rows` results that were last used before `cut_off`, and returns their number. Null `consumers` selects all of them.
-CREATE OR REPLACE FUNCTION lambda_inbox.prune_calls(consumers text[], cut_off timestamptz, max_rows integer) RETURNS bigint
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $$
-    -- Jumps from one consumer to the next in the index.
-    WITH RECURSIVE present (consumer) AS (
-        (SELECT consumer FROM lambda_inbox.inbox_call WHERE used_at IS NOT NULL ORDER BY consumer LIMIT 1)
-        UNION ALL
-        SELECT further.consumer FROM present, LATERAL (
-            SELECT c.consumer FROM lambda_inbox.inbox_call AS c WHERE c.used_at IS NOT NULL AND c.consumer > present.consumer
-            ORDER BY c.consumer LIMIT 1) AS further
-    ), due AS MATERIALIZED (
-        SELECT expired.ctid FROM present, LATERAL (
-            SELECT c.ctid FROM lambda_inbox.inbox_call AS c
-            -- A parked or stored record needs its results for as long as it waits, so the consumer's results don't age during that time.
-            WHERE c.consumer = present.consumer AND c.used_at <= cut_off - coalesce((
-                SELECT greatest(now() - p.first_failed_at, '0') FROM lambda_inbox.inbox_parked AS p WHERE p.consumer = present.consumer
-                ORDER BY p.position LIMIT 1), '0')
-            ORDER BY c.used_at LIMIT max_rows FOR UPDATE SKIP LOCKED) AS expired
-        WHERE lambda_inbox.may_delete_keys() AND (consumers IS NULL OR present.consumer = ANY (consumers)) LIMIT max_rows
-    ), gone AS (
-        DELETE FROM lambda_inbox.inbox_call WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) RETURNING 1
-    )
-    SELECT count(*) FROM gone
-$$;
-
--- Deletes up to `max_rows` results that are no newer than their consumer's newest pruned key, and returns their number. `cut_off` applies
--- too, because the retention may have been increased since that key was pruned. prune_calls() checks the caller, and keeps the results
--- that parked records need.
-CREATE OR REPLACE FUNCTION lambda_inbox.prune_results(consumers text[], cut_off timestamptz, max_rows integer) RETURNS bigint
-LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
-DECLARE
-    pruned record;
-    total integer := 0;
-BEGIN
-    FOR pruned IN
-        -- prune_calls() visits every consumer that has results, so we only call it for those with an expired one.
-        SELECT * FROM lambda_inbox.inbox_retention AS r WHERE consumer = ANY (consumers) AND pruned_until IS NOT NULL
-            AND (SELECT used_at FROM lambda_inbox.inbox_call AS c WHERE c.consumer = r.consumer AND used_at IS NOT NULL ORDER BY used_at LIMIT 1)
-                <= least(pruned_until, cut_off)
-        ORDER BY consumer
-    LOOP
-        EXIT WHEN total >= max_rows;
-        total := total + lambda_inbox.prune_calls(ARRAY[pruned.consumer], least(pruned.pruned_until, cut_off), max_rows - total);
-    END LOOP;
-    RETURN total;
-END $$;

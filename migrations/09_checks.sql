@@ -8,7 +8,6 @@
 -- each other's messages: see "Two functions under one name" in docs/guide/operating.md.
 DO $$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('lambda_inbox.inbox_reader') IS NULL THEN
         CREATE TABLE lambda_inbox.inbox_reader (
             consumer text COLLATE "C",
@@ -16,7 +15,7 @@ BEGIN
             queue text COLLATE "C",
             first_seen timestamptz NOT NULL DEFAULT now(),
             last_seen timestamptz NOT NULL DEFAULT now(),
-            -- A person sets it. Two readers that both have it may share their name.
+            -- An operator sets this. Two functions that both have it may share their name.
             is_accepted boolean NOT NULL DEFAULT false,
             -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
             quarters timestamptz[] NOT NULL DEFAULT '{}',
@@ -57,7 +56,7 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
             -- Functions do the same work if one reads all queues of the other: one was renamed, or is the next release.
             AND (NOT (other.queues @> one.queues OR one.queues @> other.queues)
                 OR (one.consumer, one.function_name, other.function_name) IN (TABLE side_by_side))
-            -- If one has gone on for a day without the other, it has replaced it.
+            -- If one function has continued for a day without the other, it has replaced the other.
             AND other.last_seen BETWEEN one.last_seen - interval '1 day' AND one.last_seen + interval '1 day')
     GROUP BY consumer ORDER BY consumer
 $$;
@@ -69,13 +68,13 @@ LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp S
 DECLARE
     this_quarter timestamptz := date_bin('15 minutes', now(), 'epoch');
 BEGIN
-    -- People read these texts in a terminal, and paste the name into SQL.
-    -- The name's length is tested separately, because a pattern with {1,128} is slow to compile.
+    -- Operators read these strings in a terminal, and paste the name into SQL. The name's length is tested separately, because a
+    -- pattern with {1,128} is slow to compile.
     IF $1 !~ '^[A-Za-z0-9_.:/-]+$' OR octet_length($1) > 128 OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'give a consumer''s name as claim() takes it, and at most 512 bytes of printable text for function and queue';
     END IF;
-    -- If many environments of a function start at once, most of them only read. shared_names() needs each second note.
+    -- If many execution environments start at once, most of them only read. shared_names() needs a second call to be recorded too.
     IF NOT EXISTS (
         SELECT FROM lambda_inbox.inbox_reader
         WHERE (consumer, function_name, queue) = ($1, $2, $3) AND last_seen > now() - interval '1 minute' AND quarters[1] = this_quarter
@@ -95,7 +94,7 @@ BEGIN
     RETURN (
         SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '
             'it as a duplicate, and ITS WORK NEVER HAPPENS. Give each function a name of its own. A new name has no keys, so '
-            'follow "Two functions under one name" in the guide "Operating", which also says how to accept a shared name',
+            'follow "Two functions under one name" in docs/guide/operating.md, which also says how to accept a shared name',
             consumer, readers)
         FROM lambda_inbox.shared_names($1));
 END $$;
@@ -168,12 +167,12 @@ BEGIN
             SELECT FROM lambda_inbox.inbox_retention
             WHERE consumer IN (name, '*') AND declared_at > now() - interval '2 days' AND (function_name = $2) IS NOT TRUE)
         AND (is_any_unknown OR is_any_of_another OR EXISTS (
-            -- A function has had one of our names, and has gone on under this one.
+            -- A function used one of our names, and has since continued under this name.
             SELECT FROM lambda_inbox.inbox_reader AS ours JOIN lambda_inbox.inbox_reader AS later USING (function_name, queue)
             WHERE ours.consumer = ANY (consumers) AND later.consumer = name AND later.last_seen > ours.last_seen + interval '1 hour'));
     RETURN CASE WHEN unpruned IS NULL THEN 'null' ELSE json_build_object(
         'warning', format('this prune names %s, but nobody prunes the keys of %s. Give the prune the name that the handler gives to '
-            'its inbox: see "The prune does not finish" in the guide "Operating"',
+            'its inbox: see "The prune does not finish" in docs/guide/operating.md',
             array_to_string(consumers, ', '), array_to_string(unpruned[:10], ', ')),
         'records', lambda_inbox.parked_backlog(consumers || unpruned)::json)::text END;
 END $$;
@@ -197,7 +196,7 @@ BEGIN
         RETURN NULL;
     END IF;
     IF has_table_privilege('lambda_inbox.inbox_parked', 'SELECT') THEN
-        -- All its consumers count, or one's 0 would end the alarm for another.
+        -- All of the prune's consumers count, or one consumer's 0 would clear the alarm for another.
         records := lambda_inbox.parked_backlog(nullif(prune.consumers, '{*}'));
         records := json_build_object('parked_records', records -> 'parked', 'oldest_waiting_record', records -> 'oldest_seconds');
     END IF;
@@ -236,8 +235,8 @@ BEGIN
         'warnings', json_build_object(
             'shared_names', CASE WHEN shared IS NOT NULL OR former IS NULL THEN shared ELSE format(
                 'this function has changed its consumer name from %s to %s. The new name has no keys of earlier messages, so one '
-                'that is delivered again IS PROCESSED TWICE. See "A function has a new consumer name" in the guide '
-                '"Operating"', former, consumer) END,
+                'that is delivered again IS PROCESSED TWICE. See "A function has a new consumer name" in '
+                'docs/guide/operating.md', former, consumer) END,
             'boundary_violations', CASE WHEN lacks_script THEN
                 'this database has Citus, and citus_two_phase.sql is not in effect, so a crash can process a message twice. Run that '
                 'script on the coordinator. The command `migrate --print-citus` of inboxctl or of the package prints it' END),

@@ -1,7 +1,8 @@
 -- The privileges that every migration restores. The scripts in crates/lambda-inbox-store/roles grant the privileges on the tables. The
 -- loops below give existing roles what a newer schema version needs, so that they keep working without those scripts.
 
--- Default privileges may have revoked EXECUTE from PUBLIC. Each of these functions is harmless, has its caller's privileges, or checks its caller.
+-- Default privileges may have revoked this. Each function has its caller's privileges, checks its caller, or is listed in
+-- docs/SECURITY.md.
 GRANT EXECUTE ON FUNCTION
     lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text),
     lambda_inbox.check_consumer(text, text, text, text[]),
@@ -10,7 +11,6 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.delete_results(text[], timestamp with time zone, boolean, integer, text),
     lambda_inbox.end_call(text, text, text, uuid, bytea, text, text),
     lambda_inbox.failed_before(text, uuid[]),
-    lambda_inbox.find_attempt(text, text, text),
     lambda_inbox.find_unsent(text, text),
     lambda_inbox.flush(),
     lambda_inbox.former_name(text, text, text, text[]),
@@ -33,9 +33,7 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.outbox_backlog(),
     lambda_inbox.outbox_id(text, text, text, bytea, text, integer),
     lambda_inbox.parked_backlog(text[]),
-    lambda_inbox.prune_calls(text[], timestamp with time zone, integer),
     lambda_inbox.prune_figures(text[]),
-    lambda_inbox.prune_results(text[], timestamp with time zone, integer),
     lambda_inbox.prune_turns(text[], text),
     lambda_inbox.publish(text, text, jsonb, text, integer, text, boolean, integer),
     lambda_inbox.publish_again(uuid, text, text, jsonb),
@@ -109,7 +107,8 @@ BEGIN
     END LOOP;
 END $$;
 
--- Operators' commands run with the prune's role. The redrive looks up who reads a queue, and the doctor compares sequences with their tables.
+-- Operators' commands run with the prune's role. The redrive looks up who reads a queue, and the doctor compares sequences
+-- with their tables.
 DO $$
 DECLARE
     deleter text;
@@ -132,7 +131,6 @@ BEGIN
         SELECT DISTINCT acl.grantee FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS acl
         WHERE p.oid = 'lambda_inbox.note_prune(text, float8, timestamptz)'::regprocedure AND acl.grantee NOT IN (0, p.proowner)
     LOOP
-        EXECUTE 'GRANT EXECUTE ON FUNCTION lambda_inbox.prune_results(text[], timestamptz, integer), '
-            || 'lambda_inbox.delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
+        EXECUTE 'GRANT EXECUTE ON FUNCTION lambda_inbox.delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
     END LOOP;
 END $$;

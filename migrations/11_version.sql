@@ -8,21 +8,12 @@ BEGIN
             installed_on timestamptz NOT NULL DEFAULT now()
         );
     ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.migration') AND attname = 'checksum') THEN
-        -- Version 2 made these, and they require values.
+        -- Version 2 created these columns as NOT NULL.
         ALTER TABLE lambda_inbox.migration DROP success, DROP checksum, DROP execution_time;
     END IF;
 END $$;
 
-INSERT INTO lambda_inbox.migration (version, description) VALUES
-    (1, 'inbox'), (2, 'inbox failure'), (3, 'only the inbox commits'), (4, 'outbox'),
-    (5, 'claim'), (6, 'one shape'), (7, 'outbox places'), (8, 'readers'),
-    (9, 'one flush'), (10, 'parked'), (11, 'claim without a write'), (12, 'claim message'),
-    (13, 'publish'), (14, 'send outbox'), (15, 'prune'), (16, 'prune and parked'),
-    (17, 'blame'), (18, 'sets'), (19, 'standbys'), (20, 'retentions'),
-    (21, 'consumer checks'), (22, 'own source'), (23, 'traceparent'), (24, 'cheap checks'),
-    (25, 'look-up plans'), (26, 'calls'), (27, 'long results'), (28, 'expired results'),
-    (29, 'late locks'), (30, 'result kinds'), (31, 'result cursor'), (32, 'required result')
-ON CONFLICT DO NOTHING;
+INSERT INTO lambda_inbox.migration (version, description) VALUES (33, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.

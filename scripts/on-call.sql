@@ -242,11 +242,11 @@ DO $$ BEGIN
     inbox_two_phase, migration, outbox, outbox_salt;
   DROP SEQUENCE IF EXISTS inbox_flush, outbox_position;
   DROP FUNCTION IF EXISTS begin_call, check_consumer, check_prune, claim, claim_message, claim_set, commit_in_two_phases,
-    delete_results, end_call, failed_before, find_attempt, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
+    delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
     has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
     limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of,
     next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, outbox_backlog,
-    outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_results,
+    outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log,
     prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call,
     seconds_of, session_waits, shared_names, source_of, stop_retry, stored_id, take_from, take_records,
     unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;

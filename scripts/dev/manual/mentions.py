@@ -12,11 +12,6 @@ from .pages import texts
 from .references import anchor_of, headings
 
 EXEMPT = (
-    # A landed migration never changes, and these are made from the migrations.
-    "migrations/*.sql",
-    "crates/lambda-inbox-store/migrations.sql",
-    "packages/*/migrate.sql",
-    "packages/node/migrate/migrations.json",
     # What earlier releases wrote.
     "*/tests/formats/*.sql",
     "*/tests/formats/*.json",

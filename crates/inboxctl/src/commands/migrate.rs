@@ -15,9 +15,7 @@ Each run transfers the inbox's tables, sequences and functions to the owner of t
 
 On Citus, also run the script that --print-citus prints. The migration warns you if the script is needed, but never runs it.
 
-The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or run the missing files in crates/lambda-inbox-store/migrations with `psql -1 -f`.
-
-For the migrations that block other sessions, see docs/upgrading.md#migrations-that-block-other-sessions.
+The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or see docs/upgrading-from-0.1.md#migrations-that-block-other-sessions.
 
 Examples:
   DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate

@@ -184,10 +184,9 @@ impl PruneFunction<'_> {
             Some(named) => named
                 .contains(&consumer)
                 .then_some((key_retention, has_retention)),
-            // The list is `*`, or it is missing, which meant the same in Rust up to 0.1.10.
             None => {
-                let is_prune = has_retention || variables.contains_key(table::PRUNE_CONSUMERS.name);
-                (is_prune && !self.has_consumer_list).then_some((key_retention, false))
+                let prunes_all = variables.contains_key(table::PRUNE_CONSUMERS.name);
+                (prunes_all && !self.has_consumer_list).then_some((key_retention, false))
             }
         }
     }

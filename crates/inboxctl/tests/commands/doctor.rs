@@ -34,7 +34,7 @@ async fn each_fault_of_a_database_is_found_and_nothing_else() {
     for (fault, expected) in [
         ("DROP SCHEMA lambda_inbox CASCADE", "tables-missing"),
         (
-            "DELETE FROM lambda_inbox.migration WHERE version > 3",
+            "UPDATE lambda_inbox.migration SET version = 32",
             "migrations-missing",
         ),
         ("DROP TABLE lambda_inbox.migration", "migrations-missing"),

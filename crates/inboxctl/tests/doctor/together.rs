@@ -244,7 +244,7 @@ fn a_prune_for_some_consumers_is_blamed_only_if_no_other_prune_keeps_keys_long_e
     for (text, errors) in [
         (healthy.replace("LAMBDA_INBOX_RETENTION: 28d", short), 1),
         (with_second(short, short), 2),
-        (with_second(long, "LAMBDA_INBOX_RETENTION: 1d"), 1),
+        (with_second(long, "LAMBDA_INBOX_RETENTION: 1d"), 0),
         (with_second(long, &short.replace("clicks", "'*'")), 1),
         (with_second(long, short), 0),
     ] {

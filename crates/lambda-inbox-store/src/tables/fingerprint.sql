@@ -1,4 +1,4 @@
--- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
+-- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
     SELECT * FROM pg_class WHERE relnamespace = our_schema AND relname ~ '^(inbox|outbox|migration)'
         AND relname !~ '^inbox_(by_time|two_phase)'

@@ -29,7 +29,7 @@ pub struct Migrated {
 }
 
 /// Creates or upgrades the tables in `schema`, in one transaction. Concurrent runs are safe, and
-/// wait up to a minute for each other. Applied migrations are recorded in `schema.migration`,
+/// wait up to a minute for each other. The schema version is recorded in `schema.migration`,
 /// separately from the user's own migrations.
 ///
 /// The migration ends by transferring the inbox's objects to the owner of the table `inbox`, unless

@@ -4,8 +4,8 @@
 //! After applying the migrations, the migration script hashes the inbox's catalog entries and
 //! stores the hash as the comment on one of the inbox's SQL functions. The next run skips the
 //! migrations if the schema is *intact*: the hash is the same, the migrations' objects have the
-//! right owners, and no row is missing from `migration` or `outbox_salt`. If a new migration
-//! repairs a kind of object that the hash does not cover, add that kind to `fingerprint.sql`.
+//! right owners, and the rows of `migration` and `outbox_salt` exist. If the migrations come to
+//! repair a kind of object that the hash does not cover, add that kind to `fingerprint.sql`.
 
 use crate::schema::Schema;
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := (SELECT count(*) FROM {name}.migration) = {version} AND EXISTS (SELECT FROM {name}.outbox_salt);
+    is_intact := EXISTS (SELECT FROM {name}.migration WHERE version = {version}) AND EXISTS (SELECT FROM {name}.outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 {steps}

@@ -77,7 +77,6 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
         for (function, is_allowed) in [
             (begin("a", FIRST, 0), may_record),
             (end("b", SECOND, "NULL"), may_record),
-            ("find_attempt('shop', 'charge', 'a')".into(), may_record),
             ("unknown_calls()".to_owned(), may_operate),
             (format!("resolve_call('{FIRST}', false)"), may_operate),
             (format!("replace_result('{FIRST}', 'ch_1')"), may_operate),
@@ -85,8 +84,8 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
             let is_denied = call(connection, &function).await == "42501";
             assert_eq!(is_denied, !is_allowed, "{privilege}: {function}");
         }
-        let pruned = call(connection, "prune_calls(NULL, now(), 10)").await;
-        assert_eq!(pruned == "1", may_operate, "{privilege}");
+        let pruned = call(connection, "delete_results(NULL, now(), false, 10, NULL)").await;
+        assert_eq!(pruned.contains(r#""rows" : 1"#), may_operate, "{privilege}");
     }
     assert!(ids(&mut world).await.is_empty());
 }

@@ -3,7 +3,7 @@
 use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
 use lambda_inbox_store::{Retention, Schema, migrate};
 use serde_json::Value;
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{Connection, PgConnection};
 
 /// Adds results that were last used `age` days ago.
 async fn add_results(world: &mut World, consumer: &str, count: u32, age: u32) {
@@ -131,20 +131,14 @@ async fn only_a_role_that_may_delete_keys_prunes_results() {
         );
         world.run(grants).await;
         let mut connection = PgConnection::connect_with(&options).await.unwrap();
-        // The Rust prune of release 0.1.10 calls the second function.
-        for call in [
-            "delete_results('{shop}', now(), true, 1, NULL)",
-            "prune_results('{shop}', now(), 1)",
-        ] {
-            let before = world.count("inbox_call").await;
-            let prune = sqlx::raw_sql(AssertSqlSafe(format!("SELECT lambda_inbox.{call}")));
-            prune.execute(&mut connection).await.unwrap();
-            assert_eq!(
-                before - world.count("inbox_call").await,
-                deleted,
-                "{privilege}: {call}"
-            );
-        }
+        let before = world.count("inbox_call").await;
+        let prune = "SELECT lambda_inbox.delete_results('{shop}', now(), true, 1, NULL)";
+        sqlx::raw_sql(prune).execute(&mut connection).await.unwrap();
+        assert_eq!(
+            before - world.count("inbox_call").await,
+            deleted,
+            "{privilege}"
+        );
     }
 }
 

@@ -9,16 +9,22 @@ use std::collections::BTreeSet;
 use std::fs;
 
 /// The hash of each version's SQL. Add a line for a new version, and never change an existing one.
-const HASHES: &[(i64, &str)] = &[(
-    32,
-    "71ec1c87fce3be06083999a902afd91a6d7d5186744524bdc1e84ac301a3b0a2",
-)];
+const HASHES: &[(i64, &str)] = &[
+    (
+        32,
+        "71ec1c87fce3be06083999a902afd91a6d7d5186744524bdc1e84ac301a3b0a2",
+    ),
+    (
+        33,
+        "b1f528f9e349cd0f128f0a879ade83850ccd1bd34aebff16c8e290ebd0fed907",
+    ),
+];
 
 /// The schema version of the last release, whose functions keep running during a deployment.
 const LAST_RELEASE: &str = "32";
 
 /// The functions of that version that the last release never calls.
-const UNUSED_BY_LAST_RELEASE: [&str; 0] = [];
+const UNUSED_BY_LAST_RELEASE: [&str; 3] = ["find_attempt", "prune_calls", "prune_results"];
 
 /// The owner and the privileges of each object, without the partitions, whose names differ.
 const PRIVILEGES: &str = "SELECT concat_ws(' ', name, pg_get_userbyid(owner), ARRAY(\

@@ -17,7 +17,7 @@ from .prune import prune
 
 PROGRAM = "python -m lambda_inbox"
 # `make generate` writes this. A package that was copied into a function's zip has no metadata to read it from.
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 
 # The commands that only inboxctl has.
 OF_INBOXCTL = [

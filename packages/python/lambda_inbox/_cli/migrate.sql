@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 32. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 33. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -48,7 +48,6 @@ WITH inbox AS (
         'delete_results(text[], timestamp with time zone, boolean, integer, text)',
         'end_call(text, text, text, uuid, bytea, text, text)',
         'failed_before(text, uuid[])',
-        'find_attempt(text, text, text)',
         'find_unsent(text, text)',
         'flush()',
         'flush_published()',
@@ -82,10 +81,8 @@ WITH inbox AS (
         'place_published()',
         'prove(text, boolean)',
         'prune(text[], interval, interval, integer, text)',
-        'prune_calls(text[], timestamp with time zone, integer)',
         'prune_figures(text[])',
         'prune_log(text, interval, text[], integer, text)',
-        'prune_results(text[], timestamp with time zone, integer)',
         'prune_turns(text[], text)',
         'publish(text, text, jsonb, text, integer, text, boolean, integer)',
         'publish_again(uuid, text, text, jsonb)',
@@ -174,7 +171,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 32 THEN
+IF found_version > 33 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -187,9 +184,9 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_attempt, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_calls, prune_figures, prune_log, prune_results, prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
+    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
--- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
+-- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
     SELECT * FROM pg_class WHERE relnamespace = our_schema AND relname ~ '^(inbox|outbox|migration)'
         AND relname !~ '^inbox_(by_time|two_phase)'
@@ -232,13 +229,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 32 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 33 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 32 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 33) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -267,28 +264,26 @@ DO $_______________________________________________________________$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN
         CREATE TABLE "lambda_inbox".inbox (
-            -- Byte order (COLLATE "C"): a C library upgrade must never change what the unique index
-            -- considers equal, and ids that differ in one byte are different ids.
+            -- COLLATE "C" compares bytes, so that an upgrade of the C library cannot change what the unique index considers equal.
             consumer             text        COLLATE "C" NOT NULL,
             source               text        COLLATE "C" NOT NULL,
             message_id           text        COLLATE "C" NOT NULL,
-            -- SQS SentTimestamp; null where the record carried none.
+            -- SQS's SentTimestamp, or null if the record has none.
             sent_at              timestamptz,
-            -- The database's clock, which is also the one that prunes.
+            -- From the database's clock, which the prune uses too.
             processed_at         timestamptz NOT NULL DEFAULT now(),
-            -- A committed verdict, never a state of progress.
+            -- 'processed', or 'ignored' if no handler ran. It never describes work in progress.
             status               text        COLLATE "C" NOT NULL DEFAULT 'processed',
-            -- One version byte, then a hash of the body.
+            -- A version byte, followed by hashes of the body.
             fingerprint          bytea       NOT NULL,
-            -- The SQS MessageId of the delivery that won; null where that is message_id itself.
+            -- The SQS MessageId of the delivery that committed, or null if it equals message_id.
             transport_message_id text        COLLATE "C",
 
-            -- The column that differs most comes first, so that the index compares one text and not three. No CHECK constraints:
-            -- Postgres parses each of them again for every statement.
+            -- The most selective column comes first, so that the index usually compares only one string. There are no CHECK
+            -- constraints, because Postgres parses each of them again for every statement.
             CONSTRAINT inbox_pkey PRIMARY KEY (message_id, source, consumer)
         ) WITH (
-            -- Inserts all day, deletes in one prune: the defaults, which wait for a fifth of the table to
-            -- change, would let a large inbox bloat for weeks and freeze late.
+            -- The defaults wait until a fifth of the table has changed, so a large inbox would bloat for weeks and be frozen late.
             autovacuum_vacuum_scale_factor        = 0.02,
             autovacuum_vacuum_insert_scale_factor = 0.05,
             autovacuum_analyze_scale_factor       = 0.02
@@ -321,18 +316,17 @@ $_______________________________________________________________$;
 --
 -- It shares no helper with claim_message(), because a role that calls it may lack EXECUTE on other functions.
 CREATE OR REPLACE FUNCTION "lambda_inbox".claim(
-    -- The name of what processes the message. Two consumers of one message each have their own effect.
+    -- The consumer name. Two consumers of the same message each have their own effect.
     consumer text,
-    -- What is the same for each delivery of the message, and different for each message: the SQS MessageId, or an id that the
-    -- producer sets.
+    -- An ID that is the same for each delivery of the message: the SQS MessageId, or an ID that the producer sets.
     message_id text,
-    -- Whose ids these are: sqs for a MessageId, else a name of yours.
+    -- The scope of the ID: 'sqs' for a MessageId, or else a name that you choose.
     source text DEFAULT 'sqs',
     -- When the message was sent.
     sent_at timestamptz DEFAULT NULL,
     -- The SQS MessageId, if message_id is something else.
     delivery text DEFAULT NULL,
-    -- When the server ends the transaction, should the program hang or be frozen in the middle of it.
+    -- After this time, the server ends the transaction of a caller that hangs or is frozen.
     time_left interval DEFAULT '15 minutes'
 ) RETURNS boolean
 LANGUAGE plpgsql AS $_______________________________________________________________$
@@ -344,7 +338,7 @@ DECLARE
     lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
     is_new boolean;
 BEGIN
-    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    -- An earlier delivery of this same message may have left the transaction open, with its work in it.
     IF claimed <> '' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
             MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
@@ -357,25 +351,25 @@ BEGIN
     THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
-    -- We cannot take `delivery` instead, because the caller asks has_committed() for this id. A MessageId is all zeros only in
-    -- events that were written by hand.
+    -- We cannot use `delivery` instead, because the caller passes this ID to has_committed(). A MessageId is all zeros only in
+    -- handwritten events.
     ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
                 'each event, and claim this message by its MessageId, as the latest packages for Node and Python do';
     END IF;
 
-    -- The second makes the trigger look at our row, whatever the transaction has written before.
+    -- Clearing inbox.has_rows makes the trigger fire for our row, whatever the transaction has written before.
     PERFORM set_config('inbox.claimed', this, true), set_config('inbox.has_rows', '', true),
         set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
         set_config('lock_timeout', '250ms', true);
-    -- Without a hash of the body, which the caller would have to compute as the Rust library does.
+    -- There is no hash, because the caller would have to compute it exactly as our libraries do.
     INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, sent_at, fingerprint, transport_message_id)
     VALUES (claim.consumer, claim.source, id, claim.sent_at, decode('00', 'hex'), nullif(claim.delivery, id))
     ON CONFLICT (message_id, source, consumer) DO NOTHING;
     is_new := FOUND;
     IF NOT is_new THEN
-        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        -- The trigger rejects this row at COMMIT, so the transaction of a duplicate can never commit.
         INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
         VALUES (claim.consumer, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
     END IF;
@@ -406,12 +400,12 @@ DECLARE
     id text := "lambda_inbox".stored_id($2);
     lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
     hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
-    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    -- The comment on the table explains these lengths.
     stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
         ELSE coalesce(hashes, decode('00000000', 'hex')) END;
     unused text;
 BEGIN
-    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    -- An earlier delivery of this same message may have left the transaction open, with its work in it.
     IF current_setting('inbox.claimed', true) <> '' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
             MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
@@ -431,8 +425,8 @@ BEGIN
                 'each event, and claim this message by its MessageId';
     END IF;
 
-    -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
-    -- its ids from inbox.cause.
+    -- Clearing inbox.has_rows makes the trigger fire for our row, whatever the transaction has written before. publish() derives
+    -- its IDs from inbox.cause.
     unused := set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true);
     unused := set_config('inbox.has_rows', '', true);
     unused := set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true);
@@ -444,7 +438,7 @@ BEGIN
     VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
     ON CONFLICT (message_id, source, consumer) DO NOTHING;
     IF NOT FOUND THEN
-        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        -- The trigger rejects this row at COMMIT, so the transaction of a duplicate can never commit.
         INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
         VALUES ($1, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
         PERFORM set_config('inbox.claimed', '', true);
@@ -452,7 +446,7 @@ BEGIN
     END IF;
 
     unused := set_config('lock_timeout', lock_timeout, true);
-    -- A shorter timeout of the session stays.
+    -- If the session has a shorter timeout, that one is kept.
     IF current_setting('statement_timeout') = '0' AND current_setting('idle_in_transaction_session_timeout') = '0' THEN
         unused := set_config('idle_in_transaction_session_timeout',
             set_config('statement_timeout', greatest(1, 1000 * date_part('epoch', time_left))::int::text, true), true);
@@ -574,17 +568,18 @@ BEGIN
         END IF;
     END IF;
 
-    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    -- With one flush, Rust asks to skip the wait for the disk. Only the start of the query counts, because the rest of it contains
+    -- the next message's key.
     IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
         AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
-        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        -- With remote_apply, the user wants each effect to be readable on the standbys immediately.
         AND current_setting('synchronous_commit') <> 'remote_apply'
     THEN
         -- An assignment takes less time than PERFORM.
         unused := set_config('synchronous_commit', 'off', true);
         RETURN NULL;
     END IF;
-    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    -- The role or the handler may have lowered synchronous_commit, and a crash could then lose a message that SQS has deleted.
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
@@ -598,28 +593,28 @@ BEGIN
             CONSTRAINT = 'only_the_inbox_commits',
             MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
                 'CONSTRAINTS name your constraints instead of ALL';
-    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
+    -- The remaining rows are committed by the caller: those of claim(), and those of claim_message() with caller_commits.
     ELSIF NEW.status = 'duplicate' THEN
         RAISE EXCEPTION USING
             ERRCODE = 'invalid_transaction_termination',
             MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
     END IF;
 
-    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
-    -- a later query commits, the caller has had a transaction.
+    -- Without BEGIN, the query that claims also commits, either while it runs or afterwards, when there is no current query. So if
+    -- a later query commits, the caller had a transaction.
     IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
         nullif(current_setting('inbox.claimed_at', true), '')::numeric,
-        -- A claim that began before this migration.
+        -- RESET ALL clears the setting.
         extract(epoch FROM transaction_timestamp())
     ) THEN
         RETURN NULL;
     END IF;
 
-    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
-    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
-    -- work, so what it has written, such as a line of a log, is not the work.
+    -- A single query has claimed and is committing. That is safe if it has also done the work, in which case it holds a write lock on
+    -- another table. It must also be a CALL or a DO block, or have its own BEGIN or COMMIT, because a SELECT only tells its caller
+    -- whether to start the work, even if it has written something such as a log entry.
     --
-    -- Only the first and the last word count. Between them may be values from the message.
+    -- Only the first and the last word count, because the text between them may contain values from the message.
     IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
         OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
     THEN
@@ -630,8 +625,8 @@ BEGIN
         ) THEN
             RETURN NULL;
         END IF;
-        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
-        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the latter could commit, a crash
+        -- before the work would lose the message. A NOTIFY cannot be detected here.
         RAISE EXCEPTION USING
             ERRCODE = 'no_active_sql_transaction',
             MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
@@ -670,8 +665,8 @@ DECLARE
     enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
-        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in the '
-            'guide to deploying', inbox;
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in '
+            'docs/guide/deploying.md', inbox;
     END IF;
     IF enabled IS NULL THEN
         EXECUTE format(
@@ -680,7 +675,7 @@ BEGIN
             name, inbox, schema, schema
         );
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', inbox, name);
     END IF;
@@ -715,9 +710,9 @@ BEGIN
     END IF;
     IF current_setting('transaction_read_only') = 'off' THEN
         PERFORM setval('"lambda_inbox".inbox_flush', 1);
-    -- A standby cannot flush. It only gets what is on the primary's disk.
+    -- A standby needs no flush, because it only receives what is on the primary's disk.
     ELSIF NOT pg_is_in_recovery() THEN
-        -- A read-only transaction has only this way to write to the log. Readers of logical replication may see it.
+        -- This is the only way for a read-only transaction to write to the log. Logical replication clients may see the message.
         PERFORM pg_logical_emit_message(true, 'inbox flush', '');
     END IF;
 END $_______________________________________________________________$;
@@ -739,14 +734,14 @@ DECLARE
     wanted_id text;
     needs_flush boolean;
 BEGIN
-    -- The flush for an earlier key has given the transaction an id, too. Only the trigger sets inbox.has_rows, and it may be off.
+    -- The flush for an earlier key also assigns a transaction ID. Only the trigger sets inbox.has_rows, and it may be disabled.
     IF pg_current_xact_id_if_assigned() IS NOT NULL
         AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
     THEN
         RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
             MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
                 'commit: ask outside of it. If there should be none, a COMMIT is missing';
-    -- The same test as in claim(). A function for it would need a grant that roles may lack.
+    -- The same test as in claim(). A shared function would need a grant that roles may lack.
     ELSIF has_committed.source <> 'sqs'
         AND has_committed.message_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$'
     THEN
@@ -799,7 +794,7 @@ RETURNS TABLE (place bigint, message_id text, source text, fingerprint bytea, se
 LANGUAGE sql STABLE AS $_______________________________________________________________$
     SELECT place, "lambda_inbox".stored_id(it ->> 0), it ->> 1, decode(it ->> 2, 'hex'), to_timestamp((it ->> 3)::float8 / 1000), it ->> 4
     FROM jsonb_array_elements(messages) WITH ORDINALITY AS listed (it, place)
-    -- This keeps the planner from computing a column anew for each of its uses.
+    -- This keeps the planner from recomputing a column for each of its uses.
     OFFSET 0
 $_______________________________________________________________$;
 
@@ -829,14 +824,14 @@ BEGIN
                 'fingerprint of one byte and hashes of 32 bytes';
     END IF;
 
-    -- The first claim sets the transaction's timeouts, and makes its COMMIT need the proof.
+    -- The first claim sets the transaction's timeouts, and makes its COMMIT require prove().
     transaction_id := "lambda_inbox".claim_message(
         $1, head.message_id, head.source, head.fingerprint, head.sent_at, head.delivery, time_left, wait, 'processed', false);
     IF transaction_id IS NULL THEN
         RETURN NULL;
     END IF;
 
-    -- The id of a publication must not depend on which message is first in its set.
+    -- The ID of a published message must not depend on which message is first in the set.
     PERFORM set_config('inbox.cause', '', true);
     lock_timeout := current_setting('lock_timeout');
     PERFORM set_config('lock_timeout', greatest(1, 1000 * extract(epoch FROM wait))::int::text, true);
@@ -856,10 +851,10 @@ LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_sort = off SET jit =
 DECLARE
     letters text;
 BEGIN
-    -- It fails if the transaction has written, and so could see keys that have not committed.
+    -- This fails if the transaction has written, because it could then see keys that have not committed.
     PERFORM "lambda_inbox".has_committed($1, '', 'sqs');
     SELECT string_agg(coalesce((
-        -- A key that is marked for one flush has a byte more, and so goes to look_up().
+        -- The fingerprint of a key that was committed with one flush has an extra byte, so look_up() handles that key.
         SELECT CASE WHEN i.fingerprint = m.fingerprint THEN 'd'
             ELSE left("lambda_inbox".look_up($1, m.message_id, m.source, m.fingerprint), 1) END
         FROM "lambda_inbox".inbox AS i
@@ -905,7 +900,7 @@ BEGIN
     DROP TRIGGER IF EXISTS inbox_by_time_commit ON "lambda_inbox".inbox_by_time_first;
     CREATE TABLE "lambda_inbox".inbox_by_time (LIKE "lambda_inbox".inbox_by_time_first INCLUDING ALL) PARTITION BY RANGE (sent_at);
     PERFORM "lambda_inbox".let_only_the_inbox_commit(to_regclass('"lambda_inbox".inbox_by_time'));
-    -- It takes each message that SQS may still deliver, and those of the next week, as daily partitions would.
+    -- The range covers every message that SQS may still deliver and the next seven days, as daily partitions would.
     EXECUTE (
         SELECT format('ALTER TABLE "lambda_inbox".inbox_by_time ATTACH PARTITION %s FOR VALUES FROM (%L) TO (%L)', old,
             date_trunc('day', least(min(sent_at), now() - interval '15 days'), 'UTC'),
@@ -928,23 +923,15 @@ END $_______________________________________________________________$;
 -- Version 17 added these columns and indexes. 06_parking.sql describes them.
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which locks the table in each run.
     IF to_regclass('"lambda_inbox".inbox_parked') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_parked') AND attname = 'last_commit') THEN
         ALTER TABLE "lambda_inbox".inbox_parked
-            -- The consumer's latest commit when the record failed last.
             ADD COLUMN last_commit timestamptz,
-            -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
             ADD COLUMN strikes integer NOT NULL DEFAULT 0,
-            -- How long it was stored behind its group before it first failed. That does not count as failing.
             ADD COLUMN queued_for interval,
-            -- When its stream stopped waiting for it.
             ADD COLUMN waited_until timestamptz,
-            -- Whether it is taken alone, because it may kill the process or need all the time.
             ADD COLUMN runs_alone boolean NOT NULL DEFAULT false,
-            -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
             ADD COLUMN stops_retry boolean NOT NULL DEFAULT false;
-        -- These two have the expression of lane_of.
         CREATE INDEX inbox_parked_lane ON "lambda_inbox".inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
             WHERE status IN ('stored', 'due');
         CREATE INDEX inbox_parked_stop ON "lambda_inbox".inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
@@ -960,7 +947,6 @@ DO $_______________________________________________________________$
 BEGIN
     IF to_regclass('"lambda_inbox".inbox_reader') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_reader') AND attname = 'quarters') THEN
-        -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
         ALTER TABLE "lambda_inbox".inbox_reader ADD quarters timestamptz[] NOT NULL DEFAULT '{}';
     END IF;
 END $_______________________________________________________________$;
@@ -968,21 +954,19 @@ END $_______________________________________________________________$;
 -- Version 30 added these columns.
 DO $_______________________________________________________________$
 BEGIN
-    -- IF NOT EXISTS would lock the table in each run.
     IF to_regclass('"lambda_inbox".inbox_call') IS NOT NULL
         AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_call') AND attname = 'result_kind') THEN
         ALTER TABLE "lambda_inbox".inbox_call
-            -- `text`, `json`, or `missing` if the result is empty because it could not be stored. If the kind is null,
-            -- an earlier release has stored the result, and only the handler knows whether it is text or JSON.
             ADD result_kind text,
-            -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
             ADD scope text COLLATE "C";
     END IF;
 END $_______________________________________________________________$;
 
 -- Nothing calls these functions any more.
 DROP FUNCTION IF EXISTS "lambda_inbox".take_due(text, bigint),
-    "lambda_inbox".note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint);
+    "lambda_inbox".note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint),
+    "lambda_inbox".find_attempt(text, text, text), "lambda_inbox".prune_calls(text[], timestamptz, integer),
+    "lambda_inbox".prune_results(text[], timestamptz, integer);
 
 -- These functions now have more arguments, with defaults. If the old signatures remained, a call that omits those would be ambiguous.
 DROP FUNCTION IF EXISTS "lambda_inbox".begin_call(text, text, text, uuid, float8, uuid), "lambda_inbox".end_call(text, text, text, uuid, bytea),
@@ -997,25 +981,25 @@ DO $_______________________________________________________________$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN
         CREATE TABLE "lambda_inbox".inbox_failure (
-            -- The database's clock, which is also the one that prunes.
+            -- From the database's clock, which the prune uses too.
             failed_at            timestamptz NOT NULL DEFAULT clock_timestamp(),
-            -- Not a sequence: a sequence's state is one of the things that pin a session behind RDS Proxy.
+            -- This is not a sequence, because using one makes RDS Proxy pin the session.
             id                   uuid        NOT NULL DEFAULT gen_random_uuid(),
             consumer             text        COLLATE "C" NOT NULL,
-            -- The key; both null where the record has none.
+            -- The message's key. Both columns are null if the record has none.
             source               text        COLLATE "C",
             message_id           text        COLLATE "C",
-            -- The SQS MessageId of the delivery that failed; null where the record has none.
+            -- The SQS MessageId of the delivery that failed, or null if the record has none.
             transport_message_id text        COLLATE "C",
-            -- The outcome's word: failed, poison, mismatch and so on.
+            -- The outcome, such as failed, poison or mismatch.
             outcome              text        COLLATE "C" NOT NULL,
-            -- The server's code, where a statement failed.
+            -- The error code, if a statement has failed.
             sqlstate             text        COLLATE "C",
             error                text        NOT NULL,
-            -- How often SQS had handed the message out.
+            -- How often SQS had delivered the message.
             receive_count        integer     NOT NULL,
 
-            -- Led by the time, so that the prune has its index; an identity, so that logical replication works.
+            -- The time comes first, so that the prune can use this index. Logical replication needs a primary key.
             CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
         ) WITH (
             autovacuum_vacuum_scale_factor        = 0.02,
@@ -1080,13 +1064,13 @@ BEGIN
         CREATE SEQUENCE "lambda_inbox".outbox_position;
 
         CREATE TABLE "lambda_inbox".outbox (
-            -- The message's identity for whoever receives it. A UUIDv7, so that new rows are neighbours in the index.
+            -- The ID by which the receiver recognizes the message, as a UUID of version 7.
             id            uuid        NOT NULL,
             -- The ARN of a queue or a topic.
             destination   text        COLLATE "C" NOT NULL,
             group_id      text        COLLATE "C",
-            -- The place in its group, if the destination keeps an order; else null. A publisher holds a lock on the group until it
-            -- has committed, so a later place is never visible before an earlier one.
+            -- The position in its group for a FIFO destination, or else null. A publisher holds a lock on the group until it has
+            -- committed, so a later position is never visible before an earlier one.
             position      bigint      DEFAULT nextval('"lambda_inbox".outbox_position'),
             body          text        NOT NULL,
             attributes    jsonb       NOT NULL,
@@ -1094,11 +1078,11 @@ BEGIN
             -- X-Ray's trace header.
             trace         text,
             published_at  timestamptz NOT NULL DEFAULT now(),
-            -- waiting, parked, sent or skipped. A parked row was refused again and again, and waits for a person.
+            -- waiting, parked, sent or skipped. A parked message was refused repeatedly, and waits for an operator.
             status        text        COLLATE "C" NOT NULL DEFAULT 'waiting',
             -- When to try next.
             due_at        timestamptz NOT NULL DEFAULT now(),
-            -- How often it was refused.
+            -- How often the destination has refused the message.
             refusals      integer     NOT NULL DEFAULT 0,
             error         text,
             -- When it was sent or skipped.
@@ -1112,9 +1096,9 @@ BEGIN
             autovacuum_analyze_scale_factor       = 0.02
         );
 
-        -- What is to be sent, the longest due first.
+        -- Finds the unsent messages, oldest due time first.
         CREATE INDEX outbox_due ON "lambda_inbox".outbox (due_at) WHERE done_at IS NULL;
-        -- Whether something of the same group must go first.
+        -- Finds the earlier unsent messages of a group.
         CREATE INDEX outbox_group ON "lambda_inbox".outbox (destination, group_id, position)
         WHERE done_at IS NULL AND position IS NOT NULL;
         -- For the prune.
@@ -1124,9 +1108,8 @@ END $_______________________________________________________________$;
 
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('"lambda_inbox".outbox_salt') IS NULL THEN
-        -- One row. It gives each database ids of its own. A restore must keep it, and the owner of a clone must replace it.
+        -- The only row makes this database's message IDs unique. A restore must keep it, and a clone must replace it.
         CREATE TABLE "lambda_inbox".outbox_salt (
             is_the_row boolean PRIMARY KEY DEFAULT true CHECK (is_the_row),
             salt text NOT NULL
@@ -1144,7 +1127,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enab
 DECLARE
     mine uuid;
 BEGIN
-    -- The first row of a transaction places the others too.
+    -- The trigger for a transaction's first row numbers its other rows too.
     IF coalesce((SELECT position FROM "lambda_inbox".outbox WHERE id = NEW.id), 0) >= 0 THEN
         RETURN NULL;
     END IF;
@@ -1183,21 +1166,20 @@ BEGIN
         CREATE CONSTRAINT TRIGGER outbox_place AFTER INSERT ON "lambda_inbox".outbox DEFERRABLE INITIALLY DEFERRED
         FOR EACH ROW WHEN (NEW.position < 0) EXECUTE FUNCTION "lambda_inbox".place_published();
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         ALTER TABLE "lambda_inbox".outbox ENABLE ALWAYS TRIGGER outbox_place;
     END IF;
 
-    -- Not with IF NOT EXISTS, which locks the table first.
     IF to_regclass('"lambda_inbox".outbox_unplaced') IS NULL THEN
         CREATE INDEX outbox_unplaced ON "lambda_inbox".outbox (position) WHERE position < 0;
     END IF;
-    -- What is to be sent to each destination that keeps no order.
+    -- Finds the unsent messages of each destination that is not FIFO.
     IF to_regclass('"lambda_inbox".outbox_unordered') IS NULL THEN
         CREATE INDEX outbox_unordered ON "lambda_inbox".outbox (destination, due_at)
         WHERE done_at IS NULL AND status = 'waiting' AND position IS NULL;
     END IF;
-    -- The oldest message, those that are parked, and those that could not be sent.
+    -- Finds the oldest message, the parked messages, and those whose send has failed.
     IF to_regclass('"lambda_inbox".outbox_unsent') IS NULL THEN
         CREATE INDEX outbox_unsent ON "lambda_inbox".outbox (status, (error IS NOT NULL), published_at) WHERE done_at IS NULL;
     END IF;
@@ -1213,7 +1195,7 @@ BEGIN
         CREATE CONSTRAINT TRIGGER outbox_flush AFTER INSERT ON "lambda_inbox".outbox DEFERRABLE INITIALLY DEFERRED
         FOR EACH ROW EXECUTE FUNCTION "lambda_inbox".flush_published();
     END IF;
-    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    -- ALWAYS makes it fire even if session_replication_role is 'replica'.
     IF enabled IS DISTINCT FROM 'A' THEN
         ALTER TABLE "lambda_inbox".outbox ENABLE ALWAYS TRIGGER outbox_flush;
     END IF;
@@ -1250,7 +1232,7 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
             MESSAGE = 'the table outbox_salt is empty, so the message cannot get its id: restore the row, or migrate again';
     END IF;
-    -- No text can hold a NUL, so other values never give the same bytes.
+    -- A text value cannot contain NUL, so different arguments never give the same bytes.
     hash := encode(sha256(
         convert_to(salt, 'UTF8') || nul || convert_to(consumer, 'UTF8') || nul || convert_to(source, 'UTF8') || nul
         || convert_to(message_id, 'UTF8') || nul || convert_to(destination, 'UTF8') || nul || int4send(number) || last_hash
@@ -1295,7 +1277,7 @@ BEGIN
             'or Amazon. in front';
     END IF;
 
-    -- Postgres writes a blank after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
+    -- Postgres writes a space after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
     size := octet_length(convert_to(concat(body, attributes), 'UTF8')) - greatest(2 * how_many - 1, 0) + 104;
     IF coalesce(body, '') = '' OR size > size_max THEN
         RETURN format('the body and the attributes have %s bytes; there must be a body, and at most %s bytes in all: put large '
@@ -1332,9 +1314,9 @@ CREATE OR REPLACE FUNCTION "lambda_inbox".publish(
     -- The ARN of a queue or a topic.
     destination text,
     body text,
-    -- Texts and numbers.
+    -- The values are strings or numbers.
     attributes jsonb DEFAULT '{}',
-    -- FIFO queues and topics need it.
+    -- Required for FIFO queues and topics.
     group_id text DEFAULT NULL,
     delay_seconds integer DEFAULT 0,
     -- X-Ray's trace header.
@@ -1352,7 +1334,7 @@ DECLARE
     cause json := nullif(current_setting('inbox.cause', true), '');
     counts jsonb := coalesce(nullif(current_setting('inbox.published', true), ''), '{}');
     number integer := coalesce((counts ->> destination)::integer, 0) + 1;
-    -- Version 4 has the same variant, and random bits in all the places that we keep.
+    -- A UUID of version 4 has the same variant, and random bits in all the positions that we keep.
     fresh uuid := lpad(to_hex(floor(1000 * extract(epoch FROM clock_timestamp()))::bigint), 12, '0') || '7'
         || right(replace(gen_random_uuid()::text, '-', ''), 19);
     refusal text;
@@ -1366,7 +1348,7 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = refusal;
     END IF;
 
-    -- Without a fingerprint, a key that is used again would get an old id, and the receiver would skip a new message.
+    -- Without a fingerprint, a reused key would get an old ID, and the receiver would skip a new message.
     IF fresh_id IS NOT TRUE AND cause ->> 3 IS NOT NULL THEN
         id := "lambda_inbox".outbox_id(cause ->> 0, cause ->> 1, cause ->> 2, decode(cause ->> 3, 'hex'), destination, number);
         PERFORM set_config('inbox.published', (counts || jsonb_build_object(destination, number))::text, true);
@@ -1374,8 +1356,8 @@ BEGIN
     id := coalesce(id, fresh);
     row_id := id;
 
-    -- The trigger of file 7 replaces a negative place during the COMMIT. A serializable transaction takes its place at once,
-    -- because what the trigger reads would put it in conflict with all other publishers.
+    -- place_published() replaces a negative position during the COMMIT. A serializable transaction takes its position immediately,
+    -- because what that trigger reads would put it in conflict with all other publishers.
     IF right(destination, 5) = '.fifo' THEN
         IF current_setting('transaction_isolation') <> 'serializable' AND EXISTS (
             SELECT FROM pg_trigger WHERE tgrelid = '"lambda_inbox".outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A'
@@ -1503,9 +1485,9 @@ BEGIN
             'deduplication_id', CASE WHEN n.position IS NOT NULL THEN n.id END,
             -- Zero would override the queue's own delay.
             'delay_seconds', CASE WHEN n.position IS NULL THEN nullif(n.delay_seconds, 0) END,
-            -- What SQS counts, at most: the types of ten attributes too, and the attribute with the id.
+            -- An upper bound of the size that SQS counts, which includes the types of ten attributes, and inbox-id.
             'size', octet_length(convert_to(n.body || n.attributes::text, 'UTF8')) + 104,
-            -- A number is text here, so that it keeps its digits.
+            -- A number is a string here, so that it keeps its digits.
             'attributes', (
                 SELECT json_object_agg(key, json_build_object(
                     'DataType', CASE jsonb_typeof(value) WHEN 'string' THEN 'String' ELSE 'Number' END, 'StringValue', value #>> '{}'))
@@ -1539,7 +1521,7 @@ BEGIN
     FOR answer IN
         SELECT *, (result = 'refused')::int AS refusals FROM unnest(ids, results, errors) AS answers (id, result, error)
     LOOP
-        -- The clock goes on during the transaction, and now() does not.
+        -- Unlike now(), clock_timestamp() advances during the transaction.
         UPDATE "lambda_inbox".outbox AS o SET
             status = CASE
                 WHEN answer.result = 'sent' THEN 'sent'
@@ -1595,7 +1577,6 @@ END $_______________________________________________________________$;
 
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('"lambda_inbox".inbox_parked') IS NULL THEN
         CREATE TABLE "lambda_inbox".inbox_parked (
             -- A hash of the consumer, the record's id and its body.
@@ -1603,33 +1584,33 @@ BEGIN
             consumer text COLLATE "C" NOT NULL,
             -- The order in which records run again.
             position bigint GENERATED ALWAYS AS IDENTITY,
-            -- failing: the source still delivers it. parked: it waits for a person. due: it runs again after the next batch.
+            -- failing, stored, parked or due.
             status text COLLATE "C" NOT NULL,
             -- The source's own key, such as kafka:payments and 0:41:1766570400123.
             source text COLLATE "C" NOT NULL,
             message_id text COLLATE "C",
-            -- The id of the inbox's key, if the record has one.
+            -- The ID in the record's inbox key, if it has one.
             key text COLLATE "C",
             group_id text COLLATE "C",
             reason text NOT NULL,
             failures integer NOT NULL,
             first_failed_at timestamptz NOT NULL DEFAULT now(),
             last_failed_at timestamptz NOT NULL DEFAULT now(),
-            -- Set while an invocation runs it again, and after one that has died.
+            -- The end of the lease. It is set while an invocation retries the record, and stays set if that invocation crashes.
             running_until timestamptz,
             -- JSON in UTF-8, with the body and the headers in base64.
             record bytea NOT NULL,
-            -- The consumer's latest commit when the record failed last.
+            -- The time of the consumer's latest commit when the record last failed.
             last_commit timestamptz,
-            -- How often in a row it has failed although the consumer had committed since the failure before. A death is one too.
+            -- The number of consecutive failures or crashes before each of which the consumer had committed another record.
             strikes integer NOT NULL DEFAULT 0,
-            -- How long it was stored behind its group before it first failed. That does not count as failing.
+            -- How long the record waited behind its group before it first failed. That time does not count as failing.
             queued_for interval,
-            -- When its stream stopped waiting for it.
+            -- When the stream stopped waiting for the record.
             waited_until timestamptz,
-            -- Whether it is taken alone, because it may kill the process or need all the time.
+            -- Whether the record is leased alone, because it may crash the process or need all of the function's time.
             runs_alone boolean NOT NULL DEFAULT false,
-            -- Whether it has failed in a retry. The due records behind it in its group are then parked again.
+            -- Whether the record has failed in an operator's retry. The due records behind it in its group are then parked again.
             stops_retry boolean NOT NULL DEFAULT false
         ) WITH (autovacuum_vacuum_scale_factor = 0.02);
         CREATE INDEX inbox_parked_order ON "lambda_inbox".inbox_parked (consumer, position);
@@ -1637,7 +1618,7 @@ BEGIN
         CREATE INDEX inbox_parked_running ON "lambda_inbox".inbox_parked (running_until) WHERE running_until IS NOT NULL;
         CREATE INDEX inbox_parked_message ON "lambda_inbox".inbox_parked (message_id);
         CREATE INDEX inbox_parked_key ON "lambda_inbox".inbox_parked (key);
-        -- These two have the expression of lane_of.
+        -- The next two indexes use the expression of lane_of().
         CREATE INDEX inbox_parked_lane ON "lambda_inbox".inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
             WHERE status IN ('stored', 'due');
         CREATE INDEX inbox_parked_stop ON "lambda_inbox".inbox_parked (consumer, coalesce(hashtextextended(source || group_id, 0), 0), position)
@@ -1650,7 +1631,7 @@ END $_______________________________________________________________$;
 
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which locks the table first. IS TRUE keeps the queries for one status away from this index.
+    -- IS TRUE keeps the queries for a single status from using this index.
     IF to_regclass('"lambda_inbox".inbox_parked_waiting') IS NULL THEN
         CREATE INDEX inbox_parked_waiting ON "lambda_inbox".inbox_parked (consumer, first_failed_at) WHERE (status <> 'parked') IS TRUE;
     END IF;
@@ -1661,15 +1642,15 @@ CREATE OR REPLACE FUNCTION "lambda_inbox".source_of(source text, record bytea) R
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
 DECLARE
     backslash CONSTANT text := chr(92);
-    -- Stands for a backslash of the JSON, which has no control characters.
+    -- A placeholder for a backslash in the JSON, which contains no control characters.
     mark CONSTANT text := chr(1);
     in_ascii text;
 BEGIN
     IF source NOT IN ('rabbitmq', 'activemq') THEN
         RETURN left(source, 500);
     END IF;
-    -- Postgres reads no JSON that has a NUL, or a letter that the database's encoding lacks. So we write such bytes in octal, and
-    -- take the backslash from each Unicode escape.
+    -- Postgres cannot parse JSON that has a NUL, or a character that the database's encoding lacks. So we write such bytes in octal,
+    -- and remove the backslash from each Unicode escape.
     in_ascii := replace(encode(record, 'escape'), backslash || backslash, mark);
     in_ascii := replace(replace(in_ascii, mark || mark, backslash || '134'), mark || 'u', 'u');
     in_ascii := replace(replace(in_ascii, backslash, backslash || backslash), mark, backslash);
@@ -1683,7 +1664,7 @@ END $_______________________________________________________________$;
 DO $_______________________________________________________________$
 BEGIN
     IF to_regclass('"lambda_inbox".inbox_parked_source') IS NULL THEN
-        -- With "+ 0", the planner cannot take inbox_parked_lane in its place, and read the rows of all other sources.
+        -- "+ 0" keeps the planner from using inbox_parked_lane instead, which would read the rows of all other sources.
         CREATE INDEX inbox_parked_source ON "lambda_inbox".inbox_parked (
             consumer, "lambda_inbox".source_of(source, record), (coalesce(hashtextextended(source || group_id, 0), 0) + 0), position)
         WHERE status IN ('stored', 'due');
@@ -1703,7 +1684,7 @@ RETURNS TABLE (
 LANGUAGE sql STABLE AS $_______________________________________________________________$
     SELECT "lambda_inbox".lane_of(p.source, p.group_id), p.id, p.position, p.status, octet_length(p.record),
         coalesce(p.running_until <= now(), false), p.runs_alone, p.last_failed_at,
-        -- A record has a pause of so many seconds if it kills the process, is slow, or fails while others commit.
+        -- The retry delay in seconds, for a record that crashes the process, is slow, or fails while others commit.
         CASE WHEN p.status = 'due' OR p.running_until IS NOT NULL THEN NULL
             WHEN p.runs_alone AND p.strikes > 0 THEN 600 WHEN p.runs_alone OR p.strikes > 0 THEN 30 END
     FROM ((
@@ -1769,9 +1750,9 @@ CREATE OR REPLACE FUNCTION "lambda_inbox".judge_record(
     patience_seconds bigint, may_overtake boolean
 ) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET jit = off AS $_______________________________________________________________$
 DECLARE
-    -- So many records may be parked between two commits, although nothing shows that the consumer works.
+    -- This many records may be parked between two commits without any evidence that the consumer works.
     handful CONSTANT integer := 5;
-    -- A missing table, column, function or right, a full disk, no free connection, a lock, a standby, an I/O error.
+    -- A missing table, column, function or privilege, a full disk, too many connections, a lock, a standby or an I/O error.
     is_of_the_database boolean := coalesce(error_code ~ '^(42...|3F000|53[013]00|55P03|25006|58...)$', false);
     it record;
     seconds numeric;
@@ -1799,7 +1780,7 @@ BEGIN
     is_hopeless := is_hopeless AND NOT is_of_the_database;
     has_had_its_time := is_hopeless OR it.failures >= 3 AND seconds >= patience_seconds;
     is_to_blame := has_had_its_time AND (
-        -- One strike is not enough: during a deployment, the release before still commits for a moment.
+        -- One strike is not enough, because the previous release still commits for a moment during a deployment.
         it.strikes >= 2
         OR is_hopeless AND neighbours IS NOT DISTINCT FROM 'processed'
         OR NOT is_of_the_database AND NOT EXISTS (
@@ -1814,12 +1795,12 @@ BEGIN
     verdict := CASE
         WHEN it.status = 'parked' OR (is_to_blame OR it.status = 'due') AND may_overtake THEN 'parked'
         WHEN is_to_blame OR it.status <> 'failing' THEN 'stored'
-        -- The consumer works, so the stream waits once, and not for each record.
+        -- The consumer works, so the stream waits only once instead of for each record.
         WHEN is_alive AND has_had_its_time THEN 'stored'
         WHEN it.failures >= 2 AND waited_at IS NOT NULL AND (is_alive OR committed_at > waited_at) THEN 'stored'
         -- The source would soon discard it. The template's mappings give up after 1,000 retries.
         WHEN is_expiring AND it.failures >= 3 OR it.failures >= 500 THEN 'stored'
-        -- Only the next batch can show that this one is bad, and the consumer is not.
+        -- Only the next batch can show whether the record or the consumer is at fault.
         WHEN it.failures >= 3 AND seconds >= greatest(3600, patience_seconds) THEN 'stored'
         ELSE 'failing' END;
 
@@ -1858,9 +1839,9 @@ DECLARE
     has_failed boolean := cause IN ('failed', 'hopeless', 'cut_short');
     it record;
 BEGIN
-    -- The source forgets the record, so its row must outlive a crash of the server.
+    -- The source may discard the record, so its row must survive a crash of the server.
     PERFORM set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply';
-    -- Otherwise each shard would park its own handful.
+    -- Without this lock, each shard could park its own five records.
     PERFORM pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_parked ' || consumer, 0)) WHERE has_failed;
     INSERT INTO "lambda_inbox".inbox_parked AS p (consumer, id, source, message_id, key, group_id, reason, record, status, failures)
     VALUES ($1, row_id, "lambda_inbox".readable($3), left("lambda_inbox".readable($4), 512), left("lambda_inbox".readable($5), 512),
@@ -1870,7 +1851,7 @@ BEGIN
         reason = CASE p.status WHEN 'failing' THEN why ELSE p.reason END, failures = p.failures + excluded.failures
     RETURNING p.status, p.failures INTO it;
     IF cause = 'cut_short' AND it.status = 'stored' THEN
-        -- It may be merely slow.
+        -- The record may just be slow.
         UPDATE "lambda_inbox".inbox_parked AS p SET running_until = NULL, runs_alone = true, strikes = 0, reason = why WHERE p.id = row_id;
     ELSIF has_failed THEN
         it.status := "lambda_inbox".judge_record(row_id, why, cause = 'hopeless', error_code, neighbours, is_expiring, patience_seconds, may_overtake);
@@ -1913,7 +1894,7 @@ CREATE OR REPLACE FUNCTION "lambda_inbox".take_records(
 ) RETURNS TABLE (id uuid, record bytea)
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET jit = off AS $_______________________________________________________________$
 DECLARE
-    -- We look at a thousand lanes at most. So we begin anywhere, and go round.
+    -- We search at most 1,000 lanes, so we start at a random lane and wrap around.
     origin bigint := (random() - 0.5) * 1.8e19;
     first_lane bigint := origin;
     last_lane bigint := 9223372036854775807;
@@ -1949,7 +1930,7 @@ BEGIN
         EXIT WHEN cardinality(lanes) = 100;
     END LOOP;
 
-    -- Records without a group do not wait for each other, so we pass those that have a pause.
+    -- Records without a group do not wait for each other, so we skip those whose retry delay has not passed.
     WITH next AS (
         SELECT w.* FROM unnest(lanes) AS l (lane), LATERAL (
             SELECT r.*, row_number() OVER () AS rank FROM "lambda_inbox".waiting_in($1, l.lane, l.lane, 5000) AS r
@@ -1979,7 +1960,7 @@ BEGIN
     ids := CASE WHEN head.suspect IS NULL THEN head.ids ELSE ARRAY[head.suspect] END;
     RETURN QUERY WITH taken AS (
         UPDATE "lambda_inbox".inbox_parked AS p SET running_until = now() + $2 * interval '1 second', runs_alone = head.suspect IS NOT NULL
-        -- A person may have skipped it just now. CASE keeps the planner from reading the index of all that wait.
+        -- An operator may have just skipped the record. CASE keeps the planner from reading the index of all waiting records.
         WHERE p.id = ANY (ids) AND CASE p.status WHEN 'parked' THEN false ELSE true END RETURNING p.id, p.record, p.position
     )
     SELECT t.id, t.record FROM taken AS t ORDER BY t.position;
@@ -2033,7 +2014,6 @@ $_______________________________________________________________$;
 
 DO $_______________________________________________________________$
 BEGIN
-    -- IF NOT EXISTS would print a notice in each run.
     IF to_regclass('"lambda_inbox".inbox_call') IS NULL THEN
         CREATE TABLE "lambda_inbox".inbox_call (
             consumer text COLLATE "C" NOT NULL,
@@ -2174,11 +2154,7 @@ BEGIN
         RETURN json_build_object('result', NULL);
     END IF;
     BEGIN
-        -- Callers without a kind mark a complete result of more than 512 bytes with the byte 0xFF, as file 27 explains.
-        new_result := CASE
-            WHEN octet_length($5) <= (CASE WHEN $6 IS NULL THEN 512 ELSE 256 * 1024 END) THEN convert_from($5, 'UTF8')
-            WHEN get_byte($5, 0) = 255 AND octet_length($5) <= 1 + 256 * 1024 THEN convert_from(substr($5, 2), 'UTF8')
-        END;
+        new_result := CASE WHEN octet_length($5) <= 256 * 1024 THEN convert_from($5, 'UTF8') END;
     EXCEPTION WHEN data_exception THEN
         new_result := NULL;
     END;
@@ -2197,15 +2173,6 @@ BEGIN
         RETURN json_build_object('result', new_result, 'kind', new_kind);
     END IF;
     RETURN json_build_object('result', stored.result, 'kind', stored.result_kind);
-END $_______________________________________________________________$;
-
--- Returns JSON with the `attempt` of a call. If a handler cannot decode a result, its error names the attempt for replace_result().
-CREATE OR REPLACE FUNCTION "lambda_inbox".find_attempt(consumer text, name text, id text) RETURNS text
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
-DECLARE
-    call_id text := "lambda_inbox".lock_call($1, $2, $3);
-BEGIN
-    RETURN json_build_object('attempt', (SELECT attempt FROM "lambda_inbox".inbox_call AS c WHERE (c.id, c.name, c.consumer) = (call_id, $2, $1)));
 END $_______________________________________________________________$;
 
 -- Lists the calls that have no result, by consumer and oldest first. The first two arguments are optional filters. A call may still be
@@ -2307,18 +2274,17 @@ END $_______________________________________________________________$;
 -- long, and a prune with a wrong consumer name can detect that nobody prunes the real consumer.
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('"lambda_inbox".inbox_retention') IS NULL THEN
         CREATE TABLE "lambda_inbox".inbox_retention (
             -- '*' stands for a prune of all consumers.
             consumer text COLLATE "C" PRIMARY KEY,
-            -- Without the 12 hours that each prune adds. Both are null if no prune has named the consumer.
+            -- The retention, without the 12 hours that each prune adds. Both columns are null if no prune has listed the consumer.
             seconds float8,
             declared_at timestamptz,
-            -- The last Lambda function that has named it, and when that one last got to the end of a run.
+            -- The last Lambda function that has listed the consumer, and when that function last finished a run.
             function_name text COLLATE "C",
             reported_at timestamptz,
-            -- The time of the newest key that was deleted. A longer retention does not bring it back, so the redrive asks for this.
+            -- The time of the newest deleted key. The redrive checks this, because a longer retention does not restore deleted keys.
             pruned_until timestamptz
         ) WITH (autovacuum_vacuum_scale_factor = 0.02);
     END IF;
@@ -2436,8 +2402,8 @@ END $_______________________________________________________________$;
 -- `source_lifetime` is how long a message can be redelivered: its time in the queue or stream, plus its time in the DLQ. SQL cannot ask
 -- the source, so the caller must state it. A shorter retention is rejected.
 --
--- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row doesn't have the key's source, so
--- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this a single index lookup. Keys that stay don't count towards `max_rows`,
+-- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row lacks the key's source, so
+-- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this one index lookup. Keys that stay don't count towards `max_rows`,
 -- or a caller that never passes `after` would not get past them.
 --
 -- Returns JSON with these fields:
@@ -2464,7 +2430,7 @@ DECLARE
     -- A job that ignores `next` still keeps up if each message makes this many calls.
     results_per_key CONSTANT integer := 4;
 BEGIN
-    -- No source keeps messages for less, and Postgres reads '18' as 18 seconds.
+    -- No source keeps messages for less than a minute, and Postgres reads '18' as 18 seconds.
     IF needed < 60 THEN
         RAISE invalid_parameter_value USING MESSAGE = format(
             'source_lifetime is %s seconds; say how long a message can come again, with a unit, such as ''18 days''', needed);
@@ -2477,7 +2443,7 @@ BEGIN
     IF NOT "lambda_inbox".may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune declares by itself. If it prunes all consumers, it names each here, although they are not its own.
+    -- Rust's prune records its retention itself, because a prune of all consumers lists each one here without being responsible for it.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM "lambda_inbox".note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;
@@ -2661,55 +2627,6 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET e
     )::text FROM present WHERE consumers IS NULL OR name = ANY (consumers)
 $_______________________________________________________________$;
 
--- Deletes up to `max_rows` results that were last used before `cut_off`, and returns their number. Null `consumers` selects all of them.
-CREATE OR REPLACE FUNCTION "lambda_inbox".prune_calls(consumers text[], cut_off timestamptz, max_rows integer) RETURNS bigint
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $_______________________________________________________________$
-    -- Jumps from one consumer to the next in the index.
-    WITH RECURSIVE present (consumer) AS (
-        (SELECT consumer FROM "lambda_inbox".inbox_call WHERE used_at IS NOT NULL ORDER BY consumer LIMIT 1)
-        UNION ALL
-        SELECT further.consumer FROM present, LATERAL (
-            SELECT c.consumer FROM "lambda_inbox".inbox_call AS c WHERE c.used_at IS NOT NULL AND c.consumer > present.consumer
-            ORDER BY c.consumer LIMIT 1) AS further
-    ), due AS MATERIALIZED (
-        SELECT expired.ctid FROM present, LATERAL (
-            SELECT c.ctid FROM "lambda_inbox".inbox_call AS c
-            -- A parked or stored record needs its results for as long as it waits, so the consumer's results don't age during that time.
-            WHERE c.consumer = present.consumer AND c.used_at <= cut_off - coalesce((
-                SELECT greatest(now() - p.first_failed_at, '0') FROM "lambda_inbox".inbox_parked AS p WHERE p.consumer = present.consumer
-                ORDER BY p.position LIMIT 1), '0')
-            ORDER BY c.used_at LIMIT max_rows FOR UPDATE SKIP LOCKED) AS expired
-        WHERE "lambda_inbox".may_delete_keys() AND (consumers IS NULL OR present.consumer = ANY (consumers)) LIMIT max_rows
-    ), gone AS (
-        DELETE FROM "lambda_inbox".inbox_call WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) RETURNING 1
-    )
-    SELECT count(*) FROM gone
-$_______________________________________________________________$;
-
--- Deletes up to `max_rows` results that are no newer than their consumer's newest pruned key, and returns their number. `cut_off` applies
--- too, because the retention may have been increased since that key was pruned. prune_calls() checks the caller, and keeps the results
--- that parked records need.
-CREATE OR REPLACE FUNCTION "lambda_inbox".prune_results(consumers text[], cut_off timestamptz, max_rows integer) RETURNS bigint
-LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $_______________________________________________________________$
-DECLARE
-    pruned record;
-    total integer := 0;
-BEGIN
-    FOR pruned IN
-        -- prune_calls() visits every consumer that has results, so we only call it for those with an expired one.
-        SELECT * FROM "lambda_inbox".inbox_retention AS r WHERE consumer = ANY (consumers) AND pruned_until IS NOT NULL
-            AND (SELECT used_at FROM "lambda_inbox".inbox_call AS c WHERE c.consumer = r.consumer AND used_at IS NOT NULL ORDER BY used_at LIMIT 1)
-                <= least(pruned_until, cut_off)
-        ORDER BY consumer
-    LOOP
-        EXIT WHEN total >= max_rows;
-        total := total + "lambda_inbox".prune_calls(ARRAY[pruned.consumer], least(pruned.pruned_until, cut_off), max_rows - total);
-    END LOOP;
-    RETURN total;
-END $_______________________________________________________________$;
-
 -- migrations/09_checks.sql
 
 -- Configuration checks. A consumer calls check_consumer() for its first batch and then every ten minutes, to find out whether its name is
@@ -2722,7 +2639,6 @@ END $_______________________________________________________________$;
 -- each other's messages: see "Two functions under one name" in docs/guide/operating.md.
 DO $_______________________________________________________________$
 BEGIN
-    -- Not with IF NOT EXISTS, which prints a notice in each run.
     IF to_regclass('"lambda_inbox".inbox_reader') IS NULL THEN
         CREATE TABLE "lambda_inbox".inbox_reader (
             consumer text COLLATE "C",
@@ -2730,7 +2646,7 @@ BEGIN
             queue text COLLATE "C",
             first_seen timestamptz NOT NULL DEFAULT now(),
             last_seen timestamptz NOT NULL DEFAULT now(),
-            -- A person sets it. Two readers that both have it may share their name.
+            -- An operator sets this. Two functions that both have it may share their name.
             is_accepted boolean NOT NULL DEFAULT false,
             -- The last 96 quarters of an hour in which the function has had a batch, the latest first.
             quarters timestamptz[] NOT NULL DEFAULT '{}',
@@ -2771,7 +2687,7 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
             -- Functions do the same work if one reads all queues of the other: one was renamed, or is the next release.
             AND (NOT (other.queues @> one.queues OR one.queues @> other.queues)
                 OR (one.consumer, one.function_name, other.function_name) IN (TABLE side_by_side))
-            -- If one has gone on for a day without the other, it has replaced it.
+            -- If one function has continued for a day without the other, it has replaced the other.
             AND other.last_seen BETWEEN one.last_seen - interval '1 day' AND one.last_seen + interval '1 day')
     GROUP BY consumer ORDER BY consumer
 $_______________________________________________________________$;
@@ -2783,13 +2699,13 @@ LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp S
 DECLARE
     this_quarter timestamptz := date_bin('15 minutes', now(), 'epoch');
 BEGIN
-    -- People read these texts in a terminal, and paste the name into SQL.
-    -- The name's length is tested separately, because a pattern with {1,128} is slow to compile.
+    -- Operators read these strings in a terminal, and paste the name into SQL. The name's length is tested separately, because a
+    -- pattern with {1,128} is slow to compile.
     IF $1 !~ '^[A-Za-z0-9_.:/-]+$' OR octet_length($1) > 128 OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'give a consumer''s name as claim() takes it, and at most 512 bytes of printable text for function and queue';
     END IF;
-    -- If many environments of a function start at once, most of them only read. shared_names() needs each second note.
+    -- If many execution environments start at once, most of them only read. shared_names() needs a second call to be recorded too.
     IF NOT EXISTS (
         SELECT FROM "lambda_inbox".inbox_reader
         WHERE (consumer, function_name, queue) = ($1, $2, $3) AND last_seen > now() - interval '1 minute' AND quarters[1] = this_quarter
@@ -2809,7 +2725,7 @@ BEGIN
     RETURN (
         SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '
             'it as a duplicate, and ITS WORK NEVER HAPPENS. Give each function a name of its own. A new name has no keys, so '
-            'follow "Two functions under one name" in the guide "Operating", which also says how to accept a shared name',
+            'follow "Two functions under one name" in docs/guide/operating.md, which also says how to accept a shared name',
             consumer, readers)
         FROM "lambda_inbox".shared_names($1));
 END $_______________________________________________________________$;
@@ -2882,12 +2798,12 @@ BEGIN
             SELECT FROM "lambda_inbox".inbox_retention
             WHERE consumer IN (name, '*') AND declared_at > now() - interval '2 days' AND (function_name = $2) IS NOT TRUE)
         AND (is_any_unknown OR is_any_of_another OR EXISTS (
-            -- A function has had one of our names, and has gone on under this one.
+            -- A function used one of our names, and has since continued under this name.
             SELECT FROM "lambda_inbox".inbox_reader AS ours JOIN "lambda_inbox".inbox_reader AS later USING (function_name, queue)
             WHERE ours.consumer = ANY (consumers) AND later.consumer = name AND later.last_seen > ours.last_seen + interval '1 hour'));
     RETURN CASE WHEN unpruned IS NULL THEN 'null' ELSE json_build_object(
         'warning', format('this prune names %s, but nobody prunes the keys of %s. Give the prune the name that the handler gives to '
-            'its inbox: see "The prune does not finish" in the guide "Operating"',
+            'its inbox: see "The prune does not finish" in docs/guide/operating.md',
             array_to_string(consumers, ', '), array_to_string(unpruned[:10], ', ')),
         'records', "lambda_inbox".parked_backlog(consumers || unpruned)::json)::text END;
 END $_______________________________________________________________$;
@@ -2911,7 +2827,7 @@ BEGIN
         RETURN NULL;
     END IF;
     IF has_table_privilege('"lambda_inbox".inbox_parked', 'SELECT') THEN
-        -- All its consumers count, or one's 0 would end the alarm for another.
+        -- All of the prune's consumers count, or one consumer's 0 would clear the alarm for another.
         records := "lambda_inbox".parked_backlog(nullif(prune.consumers, '{*}'));
         records := json_build_object('parked_records', records -> 'parked', 'oldest_waiting_record', records -> 'oldest_seconds');
     END IF;
@@ -2950,8 +2866,8 @@ BEGIN
         'warnings', json_build_object(
             'shared_names', CASE WHEN shared IS NOT NULL OR former IS NULL THEN shared ELSE format(
                 'this function has changed its consumer name from %s to %s. The new name has no keys of earlier messages, so one '
-                'that is delivered again IS PROCESSED TWICE. See "A function has a new consumer name" in the guide '
-                '"Operating"', former, consumer) END,
+                'that is delivered again IS PROCESSED TWICE. See "A function has a new consumer name" in '
+                'docs/guide/operating.md', former, consumer) END,
             'boundary_violations', CASE WHEN lacks_script THEN
                 'this database has Citus, and citus_two_phase.sql is not in effect, so a crash can process a message twice. Run that '
                 'script on the coordinator. The command `migrate --print-citus` of inboxctl or of the package prints it' END),
@@ -2963,7 +2879,8 @@ END $_______________________________________________________________$;
 -- The privileges that every migration restores. The scripts in crates/lambda-inbox-store/roles grant the privileges on the tables. The
 -- loops below give existing roles what a newer schema version needs, so that they keep working without those scripts.
 
--- Default privileges may have revoked EXECUTE from PUBLIC. Each of these functions is harmless, has its caller's privileges, or checks its caller.
+-- Default privileges may have revoked this. Each function has its caller's privileges, checks its caller, or is listed in
+-- docs/SECURITY.md.
 GRANT EXECUTE ON FUNCTION
     "lambda_inbox".begin_call(text, text, text, uuid, double precision, uuid, text),
     "lambda_inbox".check_consumer(text, text, text, text[]),
@@ -2972,7 +2889,6 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".delete_results(text[], timestamp with time zone, boolean, integer, text),
     "lambda_inbox".end_call(text, text, text, uuid, bytea, text, text),
     "lambda_inbox".failed_before(text, uuid[]),
-    "lambda_inbox".find_attempt(text, text, text),
     "lambda_inbox".find_unsent(text, text),
     "lambda_inbox".flush(),
     "lambda_inbox".former_name(text, text, text, text[]),
@@ -2995,9 +2911,7 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".outbox_backlog(),
     "lambda_inbox".outbox_id(text, text, text, bytea, text, integer),
     "lambda_inbox".parked_backlog(text[]),
-    "lambda_inbox".prune_calls(text[], timestamp with time zone, integer),
     "lambda_inbox".prune_figures(text[]),
-    "lambda_inbox".prune_results(text[], timestamp with time zone, integer),
     "lambda_inbox".prune_turns(text[], text),
     "lambda_inbox".publish(text, text, jsonb, text, integer, text, boolean, integer),
     "lambda_inbox".publish_again(uuid, text, text, jsonb),
@@ -3071,7 +2985,8 @@ BEGIN
     END LOOP;
 END $_______________________________________________________________$;
 
--- Operators' commands run with the prune's role. The redrive looks up who reads a queue, and the doctor compares sequences with their tables.
+-- Operators' commands run with the prune's role. The redrive looks up who reads a queue, and the doctor compares sequences
+-- with their tables.
 DO $_______________________________________________________________$
 DECLARE
     deleter text;
@@ -3094,8 +3009,7 @@ BEGIN
         SELECT DISTINCT acl.grantee FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS acl
         WHERE p.oid = '"lambda_inbox".note_prune(text, float8, timestamptz)'::regprocedure AND acl.grantee NOT IN (0, p.proowner)
     LOOP
-        EXECUTE 'GRANT EXECUTE ON FUNCTION "lambda_inbox".prune_results(text[], timestamptz, integer), '
-            || '"lambda_inbox".delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
+        EXECUTE 'GRANT EXECUTE ON FUNCTION "lambda_inbox".delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
     END LOOP;
 END $_______________________________________________________________$;
 
@@ -3111,21 +3025,12 @@ BEGIN
             installed_on timestamptz NOT NULL DEFAULT now()
         );
     ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".migration') AND attname = 'checksum') THEN
-        -- Version 2 made these, and they require values.
+        -- Version 2 created these columns as NOT NULL.
         ALTER TABLE "lambda_inbox".migration DROP success, DROP checksum, DROP execution_time;
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES
-    (1, 'inbox'), (2, 'inbox failure'), (3, 'only the inbox commits'), (4, 'outbox'),
-    (5, 'claim'), (6, 'one shape'), (7, 'outbox places'), (8, 'readers'),
-    (9, 'one flush'), (10, 'parked'), (11, 'claim without a write'), (12, 'claim message'),
-    (13, 'publish'), (14, 'send outbox'), (15, 'prune'), (16, 'prune and parked'),
-    (17, 'blame'), (18, 'sets'), (19, 'standbys'), (20, 'retentions'),
-    (21, 'consumer checks'), (22, 'own source'), (23, 'traceparent'), (24, 'cheap checks'),
-    (25, 'look-up plans'), (26, 'calls'), (27, 'long results'), (28, 'expired results'),
-    (29, 'late locks'), (30, 'result kinds'), (31, 'result cursor'), (32, 'required result')
-ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (33, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -3138,7 +3043,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 32 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 33 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -3196,5 +3101,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 32) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 33) AS version_after;
 COMMIT;

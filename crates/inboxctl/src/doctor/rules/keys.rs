@@ -169,11 +169,9 @@ pub(super) fn check_prunes(
         findings.filter(|(name, _)| name == source).count()
     };
     for (prune, findings) in &findings_by_prune {
-        // Without the variable, the list may be in the code, and a Rust prune of 0.1.10 or earlier
-        // prunes all consumers.
+        // Without the variable, the list of consumers is in the function's code.
         let consumers = prune.environment.get(PRUNE_CONSUMERS.name);
-        let prunes_all_consumers = consumers == Setting::Unset
-            || consumers.value().is_some_and(|names| names.trim() == "*");
+        let prunes_all_consumers = consumers.value().is_some_and(|names| names.trim() == "*");
         for (source, finding) in findings {
             if prunes_all_consumers || count_findings_for(source) >= prunes.len() {
                 report.findings.push(finding.clone());

@@ -45,13 +45,13 @@ pub(super) fn missing_migrations(database: &DatabaseFacts) -> Option<Finding> {
         ),
         false if is_supported => (
             "migrations-missing",
-            format!("Migrations are missing: {missing}."),
-            "This release also runs on these tables, but without the fixes and improvements of those migrations.",
+            format!("The tables have not been migrated to these schema versions: {missing}."),
+            "This release also runs on these tables, but without the fixes and improvements of those versions.",
         ),
         false => (
             "migrations-missing",
-            format!("Migrations are missing: {missing}."),
-            "This release needs them. Its consumers, prune and commands fail until they have run.",
+            format!("The tables have not been migrated to these schema versions: {missing}."),
+            "The consumers, prune and commands of this release fail until you migrate.",
         ),
     };
     (!missing.is_empty()).then(|| Finding {

@@ -59,7 +59,7 @@ async fn a_database_without_the_schema_lacks_every_migration() {
 async fn an_old_schema_lacks_the_later_migrations() {
     let mut world = World::new().await;
     world
-        .run("DELETE FROM lambda_inbox.migration; INSERT INTO lambda_inbox.migration VALUES (3, ''); DROP TABLE lambda_inbox.outbox")
+        .run("UPDATE lambda_inbox.migration SET version = 3; DROP TABLE lambda_inbox.outbox")
         .await;
     let facts = ask(&mut world).await;
     assert_eq!(facts.schema_version, Some(3));

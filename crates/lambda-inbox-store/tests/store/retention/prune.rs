@@ -114,7 +114,7 @@ async fn older_tables_keep_their_keys_until_a_migration_which_lets_an_earlier_ro
     let name = role.get_username();
     let version_14 = format!(
         "DROP FUNCTION lambda_inbox.prune, lambda_inbox.prune_log, lambda_inbox.prune_figures; \
-         DELETE FROM lambda_inbox.migration WHERE version > 14; GRANT USAGE ON SCHEMA lambda_inbox TO {name}; \
+         UPDATE lambda_inbox.migration SET version = 14; GRANT USAGE ON SCHEMA lambda_inbox TO {name}; \
          GRANT SELECT, UPDATE, DELETE ON ALL TABLES IN SCHEMA lambda_inbox TO {name}"
     );
     world.run(version_14).await;
