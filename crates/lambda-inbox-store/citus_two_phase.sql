@@ -1,14 +1,13 @@
 -- citus_two_phase.sql of lambda-inbox. It makes Citus commit a message's key and its effects together.
 --
 -- Citus does not count an ordinary table as a part of a transaction. So if the effect is on one worker, that worker commits
--- before the key does, and a crash in between books the message twice.
+-- before the key does, and after a crash in between, the message is processed twice.
 --
--- Run this on the coordinator after the migrations, as the tables' owner or an administrator. You can run it again at any time,
--- and you must after you have created the time-ordered table. It is one statement, so a migration tool can run it too.
+-- The migration runs this script if the database has Citus. You can also run it by itself at any time, on the coordinator and as the
+-- tables' owner or an administrator.
 --
--- Give it its own transaction, because Citus rejects it after create_distributed_table. If Citus reports that the coordinator is
--- not in its list of nodes, call citus_set_coordinator_host first. Migrations preserve the objects of this script, but never run
--- it. With this script, the one flush option of the Rust library has no benefit.
+-- Citus rejects it after create_distributed_table in the same transaction. If Citus reports that the coordinator is not in its list
+-- of nodes, call citus_set_coordinator_host first. With this script, the one flush option of the Rust library has no benefit.
 DO $$
 DECLARE
     tables_owner regrole := (SELECT relowner FROM pg_class WHERE oid = to_regclass('lambda_inbox.inbox'));

@@ -1,7 +1,7 @@
 -- A stand-in for the two parts of Citus that the product uses. It distributes nothing, and commits nothing in two phases.
 -- Citus has both in pg_catalog, where only a superuser could create them.
 --
--- CI cannot run Citus, which is also why its script is not a migration. We tested an earlier release on Citus 13.2.2, with a coordinator,
+-- CI cannot run Citus. We tested an earlier release on Citus 13.2.2, with a coordinator,
 -- two workers and the restricted consumer role. Rust and Node each processed 4,000 messages through 12 node crashes, and none was lost or
 -- processed twice. Without the script, 2 of 2,100 were processed twice. To repeat that test, slow each commit to 5 ms, because otherwise a
 -- crash rarely happens during a commit.

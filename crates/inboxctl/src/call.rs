@@ -96,7 +96,7 @@ calls! {
     calls::CallsCommand, FunctionKind::Operate("calls") => calls::CallsAnswer;
     overview::Overview, FunctionKind::Operate("overview") => Value;
     functions::Overrides, FunctionKind::Prune => functions::PruneAnswer;
-    functions::Migrate, FunctionKind::Migrate => functions::MigrateReport;
+    functions::Migrate, FunctionKind::Migrate => functions::MigrateAnswer;
 }
 
 /// The commands that `--function` runs in the operate function.

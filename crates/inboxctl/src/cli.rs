@@ -167,7 +167,7 @@ pub(crate) enum Command {
         /// Print the migrations as a psql script instead of running them
         #[arg(long, conflicts_with = "layout")]
         print: bool,
-        /// Print citus_two_phase.sql, which Citus databases need, without running it
+        /// Print only the part of the migration that sets up Citus, without running it
         #[arg(long, conflicts_with_all = ["layout", "print"])]
         print_citus: bool,
         /// Skip the confirmation prompt

@@ -87,7 +87,7 @@ pub use lambda_inbox_store::{
     TimeOrderedPruned,
 };
 pub use lambda_runtime::Error;
-pub use migrate::{MigrateAnswer, MigrateReport, OwnTables, migrate, migrate_with};
+pub use migrate::{MigrateAnswer, OwnTables, migrate, migrate_with};
 #[cfg(feature = "sqs")]
 pub use operate::{OperateAnswer, operate};
 #[cfg(feature = "sqs")]

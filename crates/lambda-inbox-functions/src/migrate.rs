@@ -7,7 +7,7 @@ use crate::error::{FunctionError, query_with_deadline};
 use crate::settings::FunctionSettings;
 use crate::time_left::{custom_resource_deadline, work_deadline};
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{CITUS_WARNING, Duty, Layout, citus_gaps, create_time_ordered, grant};
+use lambda_inbox_store::{Duty, Layout, create_time_ordered, grant};
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -47,17 +47,6 @@ pub struct MigrateAnswer {
     pub roles: Vec<String>,
 }
 
-/// The complete JSON response of the migrate function. It exists for `inboxctl`, and is not stable.
-#[doc(hidden)]
-#[derive(Debug, Serialize, Deserialize)]
-pub struct MigrateReport {
-    #[serde(flatten)]
-    pub answer: MigrateAnswer,
-    /// A manual step that is still required.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
-}
-
 fn deserialize_layout<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<&'static str, D::Error> {
@@ -89,9 +78,6 @@ type OwnMigration = Box<dyn for<'c> FnOnce(&'c mut PgConnection) -> OwnTables<'c
 /// The event is either a plain object or a CloudFormation custom resource request. In a plain
 /// object, the `layout` field (`"keyed"` or `"time-ordered"`) overrides the environment. For a
 /// CloudFormation request, the response is sent to its `ResponseURL`.
-///
-/// On Citus, if `citus_two_phase.sql` still needs to be run, the function logs a warning and
-/// returns it in the `warning` field.
 ///
 /// The function fails if its network has no route to a destination in `LAMBDA_INBOX_PUBLISH_TO`.
 ///
@@ -146,7 +132,7 @@ where
                     let answer =
                         run_migration(resource.resource_properties.clone(), own_migration, until)
                             .await;
-                    answer.map(|report| report.answer.cloud_formation_attributes())
+                    answer.map(|answer| answer.cloud_formation_attributes())
                 }
                 _ => Err(FunctionError::Input(serde::de::Error::custom(
                     "RequestType is none of Create, Update and Delete",
@@ -180,13 +166,12 @@ pub struct Migrate {
     layout: Option<String>,
 }
 
-/// Connects, sets up the inbox's tables and roles, runs `own_migration`, and checks the Citus
-/// setup.
+/// Connects, sets up the inbox's tables and roles, and runs `own_migration`.
 async fn run_migration(
     input: Value,
     own_migration: OwnMigration,
     until: Instant,
-) -> Result<MigrateReport, FunctionError> {
+) -> Result<MigrateAnswer, FunctionError> {
     let command = match input.is_object() {
         true => serde_json::from_value(input).map_err(FunctionError::Input)?,
         false => Migrate::default(),
@@ -204,20 +189,13 @@ async fn run_migration(
         own_migration(&mut connection)
             .await
             .map_err(FunctionError::Own)?;
-        // The Citus check comes last, because the time-ordered table may have just been created,
-        // and `own_migration` may have run `citus_two_phase.sql`.
-        let gaps =
-            query_with_deadline(until, citus_gaps(&mut connection, &settings.schema)).await?;
-        Ok::<_, FunctionError>((answer, gaps.map(|_| CITUS_WARNING.to_owned())))
+        Ok::<_, FunctionError>(answer)
     };
-    let (answer, warning) = timeout_at(until, work)
+    let answer = timeout_at(until, work)
         .await
         .map_err(|_| FunctionError::OutOfTime)??;
     tracing::info!(before = answer.before, after = answer.after, "migrated");
-    if let Some(warning) = &warning {
-        tracing::warn!("{warning}");
-    }
-    Ok(MigrateReport { answer, warning })
+    Ok(answer)
 }
 
 /// Runs the migrations, creates the time-ordered table if requested, and sets up the roles.

@@ -60,7 +60,7 @@ pub use prune::{
 pub use schema::{Layout, OutdatedSchema, Profile, SCHEMA_VERSION_MIN, Schema, SchemaError, Table};
 pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
-    CITUS_WARNING, DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION,
-    LayoutError, MigrateError, Migrated, PartitionsError, Role, RoleError, TimeOrdered, citus_gaps,
-    citus_script, create_time_ordered, grant, migrate, migration_script,
+    DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, LayoutError, MigrateError,
+    Migrated, PartitionsError, Role, RoleError, TimeOrdered, citus_gaps, citus_script,
+    create_time_ordered, grant, migrate, migration_script,
 };

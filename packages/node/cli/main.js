@@ -23,7 +23,7 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql
     --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
-    --print-citus       change nothing, and print citus_two_phase.sql, which a database with Citus needs
+    --print-citus       change nothing, and print only the part of the migration that sets up Citus
   prune                 delete old keys, failures and sent messages in DATABASE_URL, without confirmation
     --consumer NAME     the consumer to prune; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)
     --retention TIME    how long to keep keys, such as 28d; 12 hours are added (default: LAMBDA_INBOX_RETENTION)

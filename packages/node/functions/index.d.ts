@@ -62,8 +62,6 @@ export interface MigrateAnswer {
   after: number;
   /** The roles in LAMBDA_INBOX_CONSUMER_ROLES, which have been granted a consumer's privileges. */
   roles: string[];
-  /** A manual step that remains, such as running citus_two_phase.sql on Citus. */
-  warning?: string;
   /** Always `keyed`, because only the Rust function creates the time-ordered layout and its partitions. */
   layout: 'keyed';
   partitions_created: [];

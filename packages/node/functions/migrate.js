@@ -77,17 +77,13 @@ async function migrate(options, sqlOfEvent, until) {
   warnOfOthers();
   await checkRoutes(destinationsOf(variable('PUBLISH_TO') ?? '', 'LAMBDA_INBOX_PUBLISH_TO'));
   return connected(until, async (run) => {
-    const migrated = await runMigrations(run);
-    const { before, after } = migrated;
+    const { before, after } = await runMigrations(run);
     for (const row of await run(ACT_AS_FIRST_USER)) if (row.warning) jsonLog()('warn', row.warning);
     for (const role of roles) await grantConsumer(run, role);
     for (const script of scripts) if (script.trim()) await runOwnScript(run, script, until);
-    // The user's script may have done what the warning asks for.
-    const { warning } = migrated.warning && scripts.some(Boolean) ? await runMigrations(run) : migrated;
-    if (warning) jsonLog()('warn', warning);
     jsonLog()('info', 'migrated', { before, after });
     // `inboxctl migrate --function` reads the same fields as from Rust's function.
-    return { schema, before, after, layout: 'keyed', partitions_created: [], roles, ...(warning ? { warning } : {}) };
+    return { schema, before, after, layout: 'keyed', partitions_created: [], roles };
   });
 }
 

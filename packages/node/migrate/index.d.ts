@@ -1,7 +1,7 @@
 /**
  * Creates or upgrades the inbox's tables, and returns their version before and after. It is safe to run at any time, even from several
  * processes at once. It opens and closes its own connection, using your installed pg or postgres.js. LAMBDA_INBOX_SCHEMA sets the schema,
- * which defaults to `lambda_inbox`. On Citus, it logs a warning if you still need to run citus_two_phase.sql.
+ * which defaults to `lambda_inbox`.
  *
  * @param url Defaults to DATABASE_URL. The role must own the tables.
  */

@@ -13,9 +13,7 @@ const { migrationScript, migrationStatement, schemaName } = require('./script');
 async function migrate(url) {
   // This refuses a wrong name before we connect.
   schemaName();
-  const { warning, ...versions } = await withConnection(url, runMigrations);
-  if (warning) console.warn(`lambda-inbox: ${warning}`);
-  return versions;
+  return withConnection(url, runMigrations);
 }
 
 module.exports = { migrate, migrationScript, migrationStatement };

@@ -15,7 +15,7 @@ const FIXES = {
   '55P03': '; another transaction has held a lock for too long: let it finish, or terminate its session, then run this again',
 };
 
-/** @type {(run: Connection['run']) => Promise<{ before: number, after: number, warning?: string }>} */
+/** @type {(run: Connection['run']) => Promise<{ before: number, after: number }>} */
 async function runMigrations(run) {
   const lines = migrationScript().trimEnd().split('\n');
   const [versions, commit] = lines.splice(-2);
@@ -23,9 +23,8 @@ async function runMigrations(run) {
     try {
       await run(lines.join('\n'));
       const [before, after] = Object.values((await run(versions))[0]).map(Number);
-      const [{ warning }] = await run("SELECT current_setting('inbox.warning', true) AS warning");
       await run(commit);
-      return { before, after, warning: warning ? String(warning) : undefined };
+      return { before, after };
     } catch (/** @type {any} */ error) {
       if (!['55P03', '40P01'].includes(error.code) || attempt === PAUSES_MS.length) {
         throw new Error(`schema ${schemaName()} could not be migrated: ${error.message}${FIXES[error.code] ?? ''}`, { cause: error });

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from typing import NamedTuple
 
@@ -33,26 +32,21 @@ def migrate(url: str | None = None) -> Versions:
     """Creates or upgrades the inbox's tables. It is safe to run at any time, even from several processes at once.
 
     It opens and closes its own connection, using your installed psycopg, psycopg2 or asyncpg. `url` defaults to DATABASE_URL, and its role
-    must own the tables. On Citus, it logs a warning if you still need to run citus_two_phase.sql.
+    must own the tables.
     """
     with connect(url) as run:
-        versions, warning = _run_migrations(run)
-    if warning:
-        logging.getLogger("lambda_inbox").warning("%s", warning)
-    return versions
+        return _run_migrations(run)
 
 
-def _run_migrations(run: Run) -> tuple[Versions, str | None]:
-    """Returns the versions, and a warning if a manual step remains."""
+def _run_migrations(run: Run) -> Versions:
     upgrade, versions, commit = migration_script().rstrip().rsplit("\n", 2)
     pauses = list(PAUSES)
     while True:
         try:
             run(upgrade)
             [row] = run(versions)
-            [noted] = run("SELECT current_setting('inbox.warning', true) AS warning")
             run(commit)
-            return Versions(*row.values()), noted["warning"]
+            return Versions(*row.values())
         except Exception as error:
             if sqlstate(error) not in ("55P03", "40P01") or not pauses:
                 fix = FIXES.get(sqlstate(error), "")

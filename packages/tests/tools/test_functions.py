@@ -133,15 +133,11 @@ class Functions:
         sql = "SELECT lambda_inbox.publish(%s, n::text, '{}', %s) FROM generate_series(1, %s) AS n"
         self.execute(sql, [arn, group, count])
 
-    def test_on_citus_it_warns_unless_the_users_sql_has_the_script(self):
+    def test_on_citus_it_registers_the_table_for_two_phase_commits(self):
         self.execute((ROOT / "tests/citus/stand_in.sql").read_text())
-        self.addCleanup(self.execute, "DROP TABLE pg_dist_partition")
-        self.assertIn("citus_two_phase.sql", self.migrate()["warning"])
-        self.assertIn("citus_two_phase.sql", self.log)
-        variables = ENVIRONMENT | {"LAMBDA_INBOX_SCHEMA": self.schema}
-        script = subprocess.check_output([*self.COMMAND, "migrate", "--print-citus"], cwd=TESTS, env=variables, text=True)
-        self.assertIsNone(self.migrate({"sql": script}).get("warning"))
-        self.assertNotIn("Citus", self.log)
+        self.addCleanup(self.execute, "DROP TABLE pg_dist_partition; DROP FUNCTION citus_add_local_table_to_metadata")
+        self.migrate()
+        self.assertRegex(self.database.one("SELECT logicalrelid::text FROM pg_dist_partition"), r"\.inbox_two_phase$")
 
     def test_a_plain_invocation_migrates_and_then_runs_the_users_scripts(self):
         table = f'"{self.schema}".own'

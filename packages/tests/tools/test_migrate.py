@@ -71,21 +71,19 @@ class Migrate(unittest.TestCase):
             database.connection.execute(printed.pop())
             self.says(migrate("inboxctl", database.url, LAMBDA_INBOX_SCHEMA=schema), "up to date")
 
-    def test_on_citus_each_way_names_the_script_until_somebody_has_run_it(self):
-        database, schema = self.database((ROOT / "tests/citus/stand_in.sql").read_text()), {"LAMBDA_INBOX_SCHEMA": "A$$b$1"}
-        for way in WAYS:
-            self.says(migrate(way, database.url, **schema), "citus_two_phase.sql")
-        notices = []
-        database.connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
-        for option in "--print", "--print-statement":
-            notices.clear()
-            database.connection.execute(command("pg", "migrate", option, **schema).stdout)
-            self.assertIn("citus_two_phase.sql", "".join(notices))
+    def test_on_citus_each_way_runs_the_citus_script(self):
+        schema = {"LAMBDA_INBOX_SCHEMA": "A$$b$1"}
+        parts = "SELECT count(*) FROM pg_dist_partition, pg_trigger WHERE tgname = 'two_phase' AND tgenabled = 'A'"
+        for way in *WAYS, "--print", "--print-statement":
+            with self.subTest(way):
+                database = self.database((ROOT / "tests/citus/stand_in.sql").read_text())
+                if way in WAYS:
+                    self.says(migrate(way, database.url, **schema), "went from version 0")
+                else:
+                    database.connection.execute(command("pg", "migrate", way, **schema).stdout)
+                self.assertEqual(database.one(parts), 1)
         [script] = {command(way, "migrate", "--print-citus", **schema).stdout for way in ("node", "python", "inboxctl")}
         self.assertNotRegex(script, r"[%?]|:\w", "a migration tool would take it for a placeholder")
-        database.connection.execute(script)
-        for way in "pg", "psycopg":
-            self.assertEqual(migrate(way, database.url, **schema).stderr, "")
 
     def test_psql_runs_the_script_twice(self):
         database, script = self.database(), command("pg", "migrate", "--print").stdout

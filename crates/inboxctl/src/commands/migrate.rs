@@ -13,8 +13,6 @@ pub(crate) const HELP: &str =
 
 Each run transfers the inbox's tables, sequences and functions to the owner of the inbox table, so an administrator can also migrate, as a superuser or as a member of that role.
 
-On Citus, also run the script that --print-citus prints. The migration warns you if the script is needed, but never runs it.
-
 The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or see docs/upgrading-from-0.1.md#migrations-that-block-other-sessions.
 
 Examples:
@@ -30,18 +28,14 @@ pub(crate) async fn run(common: &Common, command: Migrate, yes: bool) -> Result<
     if !ask(&question, yes)? {
         return Ok(ExitCode::SUCCESS);
     }
-    let report = common.call(&command).await?;
-    let answer = &report.answer;
+    let answer = common.call(&command).await?;
     let schema = &answer.schema;
     let before = answer.before;
     let after = answer.after;
     match (common.json, before == after) {
-        (true, _) => print::json(&report)?,
+        (true, _) => print::json(&answer)?,
         (false, true) => println!("The tables in {schema} were up to date: version {after}."),
         (false, false) => println!("The tables in {schema} went from version {before} to {after}."),
-    }
-    if let Some(warning) = &report.warning {
-        eprintln!("warning: {warning}");
     }
     Ok(ExitCode::SUCCESS)
 }

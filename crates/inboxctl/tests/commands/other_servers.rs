@@ -6,37 +6,18 @@ use lambda_inbox_testkit::postgres::is_left_out;
 const STAND_IN: &str = include_str!("../../../../tests/citus/stand_in.sql");
 
 #[tokio::test]
-async fn on_citus_migrate_and_the_doctor_name_the_script_until_all_of_it_is_in_effect() {
+async fn on_citus_migrate_sets_up_whatever_the_doctor_finds_missing() {
     let mut world = World::empty().await;
     let schema = [("LAMBDA_INBOX_SCHEMA", "Shop$$1")];
-    let script = with_variables(&["migrate", "--print-citus"], &schema).good();
     let run = |world: &World, line: &str| world.run_with(&Vec::from_iter(line.split(' ')), &schema);
-    assert!(!run(&world, "migrate --yes").failed(0).contains("Citus"));
-    for (change, option, gap) in [
-        (STAND_IN, "", "of inbox is missing"),
-        ("SELECT", " --time-ordered", "of inbox_by_time is missing"),
-        (
-            r#"ALTER TABLE "Shop$$1".inbox DISABLE TRIGGER two_phase"#,
-            "",
-            "of inbox is missing or disabled",
-        ),
-        (
-            "DELETE FROM pg_dist_partition",
-            "",
-            "does not know the table",
-        ),
+    run(&world, "migrate --yes").good();
+    let disable = r#"ALTER TABLE "Shop$$1".inbox DISABLE TRIGGER two_phase"#;
+    for (change, gap) in [
+        (STAND_IN, "of inbox is missing"),
+        (disable, "of inbox is missing or disabled"),
+        ("DELETE FROM pg_dist_partition", "does not know the table"),
     ] {
         world.sql(change).await;
-        let migrated = run(&world, &format!("migrate --yes --json{option}"));
-        assert!(
-            migrated.log.contains("warning: this database has Citus"),
-            "{gap}"
-        );
-        assert!(
-            migrated.json()["warning"]
-                .to_string()
-                .contains("--print-citus")
-        );
         let report = run(&world, "doctor --json").json_whatever_the_code();
         let finding = &report["findings"][0];
         assert_eq!(
@@ -45,9 +26,15 @@ async fn on_citus_migrate_and_the_doctor_name_the_script_until_all_of_it_is_in_e
         );
         assert!(finding["seen"].to_string().contains(gap), "{finding}");
 
-        world.sql(&script).await;
-        assert!(!run(&world, "migrate --yes").failed(0).contains("Citus"));
+        run(&world, "migrate --yes").good();
+        run(&world, "doctor").good();
     }
+    run(&world, "migrate --yes --time-ordered").good();
+    run(&world, "doctor").good();
+
+    world.sql(disable).await;
+    let script = with_variables(&["migrate", "--print-citus"], &schema).good();
+    world.sql(&script).await;
     run(&world, "doctor").good();
     inboxctl(&["migrate", "--print-citus", "--time-ordered"], None).failed(2);
 }

@@ -1,19 +1,12 @@
-//! Provides `citus_two_phase.sql`, and checks whether it has been applied. Without this script, a
-//! crash of a Citus cluster can cause a message to be processed twice.
+//! Applies `citus_two_phase.sql` if the database has Citus, and checks whether it is in effect.
+//! Without this script, a crash of a Citus cluster can cause a message to be processed twice.
 //!
-//! The script is not a migration, because it changes the cluster's metadata, and this project's
-//! tests can only simulate that.
+//! The script is separate from `migrations/`, which an intact schema skips, because Citus can be
+//! installed at any time, and the time-ordered table needs the script's trigger too.
 
 use crate::schema::{Schema, dollar_quote};
 use crate::sql::fetch;
 use sqlx::PgConnection;
-
-/// The warning that the migration tools show if [`citus_gaps`] finds that the script has not been
-/// fully applied. It is interpolated into SQL without escaping, so it must not contain an
-/// apostrophe.
-pub const CITUS_WARNING: &str = "this database has Citus, where a crash can cause a message to be processed twice until you run \
-                                 citus_two_phase.sql on the coordinator. The command `migrate --print-citus` of inboxctl \
-                                 or of the package prints it";
 
 /// An SQL expression that reads the result of `citus_gaps.sql`. It is null if the whole script has
 /// been applied.
@@ -40,15 +33,13 @@ pub async fn citus_gaps(
     Ok(gaps)
 }
 
-/// Returns PL/pgSQL that raises [`CITUS_WARNING`] after the migrations if necessary. It also stores
-/// the warning in a setting, which the Node and Python packages read, because each driver reports
-/// warnings differently.
-pub(super) fn warn_sql(schema: &Schema) -> String {
+/// Returns PL/pgSQL that runs [`citus_script`] if the database has Citus and lacks a part of it.
+pub(super) fn set_up_sql(schema: &Schema) -> String {
     format!(
-        "{}IF {GAPS_SQL} IS NOT NULL THEN\n    \
-           RAISE WARNING USING MESSAGE = set_config('inbox.warning', '{CITUS_WARNING}', true);\n\
-         END IF;\n",
-        find_gaps_sql(schema)
+        "{find_gaps}IF {GAPS_SQL} IS NOT NULL THEN\nEXECUTE {quote}\n{script}{quote};\nEND IF;\n",
+        find_gaps = find_gaps_sql(schema),
+        quote = dollar_quote("file"),
+        script = citus_script(schema),
     )
 }
 

@@ -13,7 +13,7 @@ pub(crate) mod shape;
 pub(crate) mod time_ordered;
 mod up_to_date;
 
-pub use citus::{CITUS_WARNING, citus_gaps, citus_script};
+pub use citus::{citus_gaps, citus_script};
 pub use migrate::{MigrateError, Migrated, migrate};
 pub use partitions::{DAYS_AHEAD, DAYS_BACK, PartitionsError};
 pub use roles::{Duty, GrantError, Role, RoleError, grant};

@@ -33,9 +33,9 @@ pub fn migration_script(schema: &Schema) -> String {
     )
 }
 
-/// Returns a statement that runs the migrations, and then transfers each object to its correct
-/// owner. The migrations are skipped if the schema is newer than this build, or is up to date and
-/// unchanged since the last run.
+/// Returns a statement that runs the migrations, sets up Citus if the database has it, and then
+/// transfers each object to its correct owner. The migrations are skipped if the schema is up to
+/// date and unchanged since the last run. A schema that is newer than this build is left alone.
 pub(super) fn upgrade_sql(schema: &Schema) -> String {
     let quote = dollar_quote("file");
     let steps = format!(
@@ -72,11 +72,11 @@ IF found_version >= 4 AND {lacks_outbox} THEN
     DROP SEQUENCE IF EXISTS {name}.outbox_position;
 END IF;
 {steps}
-{restore_role}
-{citus_warning}END;",
+{set_up_citus}{restore_role}
+END;",
         first_user = include_str!("first_user.sql"),
         restore_role = "IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;",
-        citus_warning = citus::warn_sql(schema),
+        set_up_citus = citus::set_up_sql(schema),
         name = schema.quoted(),
         inferred_version = version_sql(schema, false),
         lacks_outbox = lacks_table_sql(schema, OUTBOX_SIGNATURE),

@@ -12,12 +12,13 @@
 //! Partitioning by processing time would let duplicates through, hash partitions would never
 //! expire, and pg_partman drops partitions without checking their keys.
 
-use crate::schema::{Schema, time_ordered_table};
+use crate::schema::{Schema, dollar_quote, time_ordered_table};
 use crate::sql::{execute, has_table};
+use crate::tables::citus;
 use crate::tables::ddl::{
     DdlLockTimeouts, HELD_BY_MIGRATION, begin_ddl, commit_or_roll_back, fix_hint,
 };
-use crate::tables::owner::with_owner_fix;
+use crate::tables::owner::block_with_owner_fix;
 use crate::tables::partitions::{self, PartitionsError};
 use sqlx::PgConnection;
 
@@ -70,7 +71,13 @@ async fn create_if_missing(connection: &mut PgConnection, schema: &Schema) -> sq
     if exists(connection, schema).await? {
         return Ok(false);
     }
-    execute(connection, &with_owner_fix(schema, &create_sql(schema))).await?;
+    let quote = dollar_quote("file");
+    let create = create_sql(schema);
+    let block = format!(
+        "EXECUTE {quote}{create}{quote};\n{}",
+        citus::set_up_sql(schema)
+    );
+    execute(connection, &block_with_owner_fix(schema, &block)).await?;
     Ok(true)
 }
 

@@ -106,6 +106,16 @@ async fn each_damage_is_repaired_and_then_no_ddl_runs() {
 }
 
 #[tokio::test]
+async fn citus_is_set_up_once_even_if_it_is_installed_later() {
+    let mut world = World::new().await;
+    world
+        .run(include_str!("../../../../tests/citus/stand_in.sql"))
+        .await;
+    assert_ne!(world.ddl_of_a_migration().await, 0);
+    assert_eq!(world.ddl_of_a_migration().await, 0);
+}
+
+#[tokio::test]
 async fn a_role_that_deletes_keys_gets_back_what_a_prune_needs() {
     let mut world = World::new().await;
     let (role, _) = world.roles.pop().unwrap();

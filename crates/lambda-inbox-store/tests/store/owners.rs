@@ -282,17 +282,14 @@ async fn no_function_goes_to_a_role_that_has_restored_only_the_inbox() {
 const CITUS: &str = include_str!("../../../../tests/citus/stand_in.sql");
 
 #[tokio::test]
-async fn what_the_script_for_citus_makes_belongs_to_the_owner_and_outlasts_an_upgrade() {
+async fn what_a_migration_creates_for_citus_belongs_to_the_owner() {
     let (mut world, schema) = (World::restored("18").await, Schema::default());
-    let script = citus_script(&schema);
     run(&mut world.superuser, CITUS).await;
-    run(&mut world.admin.connection, &script).await;
+    migrate_as(&mut world.admin.connection).await.unwrap();
     assert_eq!(world.not_the_owners().await, NOTHING);
     let owner = &mut world.owner.connection;
-    migrate_as(owner).await.unwrap();
     assert_eq!(citus_gaps(owner, &schema).await.unwrap(), None);
     create_time_ordered(owner, &schema).await.unwrap();
-    run(owner, &script).await;
     assert_eq!(citus_gaps(owner, &schema).await.unwrap(), None);
     assert_eq!(doctors_fix(owner).await, None);
 

@@ -95,8 +95,7 @@ impl InboxBuilder {
         /// messages fail.**
         ///
         /// # Switching to the time-ordered layout
-        /// 1. Run the migrate function with `LAMBDA_INBOX_LAYOUT=time-ordered`. On Citus, also run
-        ///    `citus_two_phase.sql` again.
+        /// 1. Run the migrate function with `LAMBDA_INBOX_LAYOUT=time-ordered`.
         /// 2. Run the statements that `inboxctl doctor` prints, so that the prune role owns the
         ///    table. **Otherwise it cannot create partitions.** On RDS, never grant the prune role
         ///    to the owner of the other tables, because the owner would inherit `rds_iam` and could

@@ -100,7 +100,7 @@ def _parser() -> argparse.ArgumentParser:
     one.add_argument(
         "--print-statement", action="store_true", help="change nothing, and print one statement without BEGIN and COMMIT, for a migration tool"
     )
-    one.add_argument("--print-citus", action="store_true", help="change nothing, and print citus_two_phase.sql, which a database with Citus needs")
+    one.add_argument("--print-citus", action="store_true", help="change nothing, and print only the part of the migration that sets up Citus")
     one = command("prune", "delete old keys, failures and sent messages in DATABASE_URL, without confirmation")
     one.add_argument(
         "--consumer",

@@ -33,8 +33,7 @@ def migrate_handler(*, sql: str | None = None, sql_from_event: bool = False) -> 
     """Creates a Lambda handler that creates or upgrades the inbox's tables, and grants privileges to LAMBDA_INBOX_CONSUMER_ROLES.
 
     As a custom resource, it reports the result to CloudFormation and ignores Delete requests. For any other event, it raises or returns
-    `schema`, `before`, `after` and `roles`. On Citus, the result has a `warning` if citus_two_phase.sql has not been run.
-    It fails if its network has no route to a destination in LAMBDA_INBOX_PUBLISH_TO.
+    `schema`, `before`, `after` and `roles`. It fails if its network has no route to a destination in LAMBDA_INBOX_PUBLISH_TO.
 
     Args:
         sql: Your own script, which runs after the migration in a single transaction. It runs on every invocation, so make it repeatable.
@@ -89,7 +88,7 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
     check_routes(destinations_of(_variable("PUBLISH_TO"), "LAMBDA_INBOX_PUBLISH_TO"))
 
     def work(run: Run) -> dict[str, Any]:
-        versions, warning = _run_migrations(run)
+        versions = _run_migrations(run)
         for row in run(ACT_AS_FIRST_USER):
             if row["warning"]:
                 json_log("warn", row["warning"])
@@ -98,15 +97,9 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
         for script in scripts:
             if script and script.strip():
                 run_own_script(run, script, until)
-        if warning and any(scripts):
-            # The user's script may have done what the warning asks for.
-            _, warning = _run_migrations(run)
-        if warning:
-            json_log("warn", warning)
         json_log("info", "migrated", versions._asdict())
         # `inboxctl migrate --function` reads the same fields as from Rust's function.
-        done = {"schema": schema, **versions._asdict(), "layout": "keyed", "partitions_created": [], "roles": roles}
-        return {**done, "warning": warning} if warning else done
+        return {"schema": schema, **versions._asdict(), "layout": "keyed", "partitions_created": [], "roles": roles}
 
     return connected(until, work)
 

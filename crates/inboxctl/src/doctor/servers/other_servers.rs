@@ -23,7 +23,7 @@ pub(super) fn missing_citus_script(database: &DatabaseFacts) -> Option<Finding> 
             .to_owned(),
         fix: format!(
             "# On the coordinator, as the tables' owner\n\
-             LAMBDA_INBOX_SCHEMA='{schema}' inboxctl migrate --print-citus | psql -v ON_ERROR_STOP=1 \"$DATABASE_URL\""
+             LAMBDA_INBOX_SCHEMA='{schema}' inboxctl migrate"
         ),
     })
 }
