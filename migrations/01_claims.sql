@@ -1,9 +1,11 @@
--- Claims. To claim a message is to insert its key in the transaction that has the message's effect, so that both commit or neither does.
+-- Claims. Claiming a message means inserting its key (consumer, source and message ID) in the same transaction as the handler's writes,
+-- which we call the message's effect. The key and the effect therefore commit together or not at all.
 --
 -- 1. The claim inserts the key. If the key exists, the message is a duplicate. If another delivery is inserting it, the claim waits.
 -- 2. The handler does its work in the same transaction.
--- 3. The inbox verifies that this transaction is still open, and commits it. A trigger rejects any other COMMIT.
--- 4. If the result of the COMMIT is unknown, or the message was a duplicate, a lookup decides whether it is acknowledged.
+-- 3. The library verifies that this transaction is still open, and commits it. A trigger rejects any other COMMIT, such as the handler's.
+--    With claim() or `caller_commits`, the caller commits instead, and the trigger rejects a duplicate or a claim outside a transaction.
+-- 4. After a duplicate, or a COMMIT whose outcome is unknown, the message is acknowledged only if a lookup finds its committed key.
 --
 -- Node and Python call claim_message(), prove() and look_up(). Other languages call claim() and has_committed(). Rust runs its own
 -- prepared statements on the same table, under the same trigger.
@@ -11,12 +13,15 @@
 -- One row for each message whose effect has committed. The row's presence is the whole protocol, so there is no "in progress" state,
 -- no attempt counter and no body.
 --
--- The length of `fingerprint` also tells the trigger how the claim may commit. Each hash has 32 bytes.
+-- `fingerprint` is normally a version byte followed by 32-byte hashes of the body. Its length also tells the trigger who may commit:
 --
---   version, hashes            Only the inbox commits. A claim without a hash has four zero bytes instead.
---   version, hashes, 1 byte    The same, but the COMMIT may skip waiting for the disk ("one flush"), so a reader must call flush().
---   version, hashes, 2 bytes   The caller commits.
---   one zero byte              The caller commits, and the claim has no hash.
+--   Length    Who commits
+--   32n + 1   Only the library.
+--   4         Only the library. The claim has no hash, and all four bytes are zero.
+--   32n + 2   Only the library, in Rust's "one flush" mode, which waits for the disk once per batch instead of once per message.
+--             The row may be visible before it is durable, so a reader must call flush() before it acknowledges the message.
+--   32n + 3   The caller, after claim_message() with `caller_commits`.
+--   1         The caller. The claim has no hash, as with claim(), and the byte is zero.
 DO $$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox') AND attname = 'transport_message_id') THEN
@@ -71,7 +76,7 @@ $$;
 -- If another delivery is in progress, it waits up to 250 ms and then fails with lock_not_available. Outside a transaction it fails too,
 -- because the key would be stored without the effect.
 --
--- It shares no helper with claim_message(), because a role that calls it may lack EXECUTE on other functions.
+-- Its validation is repeated in claim_message(), because a shared function would need an EXECUTE grant that existing roles may lack.
 CREATE OR REPLACE FUNCTION lambda_inbox.claim(
     -- The consumer name. Two consumers of the same message each have their own effect.
     consumer text,
@@ -83,7 +88,8 @@ CREATE OR REPLACE FUNCTION lambda_inbox.claim(
     sent_at timestamptz DEFAULT NULL,
     -- The SQS MessageId, if message_id is something else.
     delivery text DEFAULT NULL,
-    -- After this time, the server ends the transaction of a caller that hangs or is frozen.
+    -- Caps statement_timeout and idle_in_transaction_session_timeout, so that a caller that hangs or is frozen releases the key. The limit
+    -- applies to each statement and each idle period, not to the whole transaction.
     time_left interval DEFAULT '15 minutes'
 ) RETURNS boolean
 LANGUAGE plpgsql AS $$
@@ -108,8 +114,8 @@ BEGIN
     THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
-    -- We cannot use `delivery` instead, because the caller passes this ID to has_committed(). A MessageId is all zeros only in
-    -- handwritten events.
+    -- Reject an all-zero UUID. We cannot fall back to `delivery`, because the caller later passes message_id to has_committed(). The source
+    -- 'sqs' is exempt, because a MessageId is all zeros only in handwritten events.
     ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
@@ -226,8 +232,8 @@ BEGIN
     RETURN set_config('statement_timeout', milliseconds::text, is_local) IS NOT NULL;
 END $$;
 
--- Verifies that the open transaction is still the one of claim_message(), and allows it to commit. If the COMMIT is in the same query
--- and that query succeeds, the claim has committed. Otherwise only look_up() can tell.
+-- Verifies that the current transaction is the one whose ID claim_message() returned, and allows it to commit. If a single query calls
+-- prove(), runs COMMIT and succeeds, the claim has committed. In any other case, call look_up() to find out.
 --
 -- With `looks_for_writes`, it returns 'wrote' if the transaction has written to a table other than inbox and outbox, or else 'nothing'.
 CREATE OR REPLACE FUNCTION lambda_inbox.prove(transaction_id text, looks_for_writes boolean) RETURNS text
@@ -252,9 +258,11 @@ BEGIN
     RETURN 'nothing';
 END $$;
 
--- Makes the commit trigger reject this transaction if its handler takes a lock too late to protect its reads, and returns true. It
--- records the locks that the session already holds, so that the trigger ignores them. There can be such locks if the caller has begun
--- the transaction, or if an earlier user of the session has left an advisory lock behind.
+-- Enables the commit trigger's check for late locks in this transaction, and returns true. Above READ COMMITTED, a lock that the handler
+-- takes after the claim is too late to protect its reads, because the snapshot has already been taken.
+--
+-- The function records the locks that the session already holds, so that the trigger ignores them. Such locks can exist if the caller began
+-- the transaction, or if an earlier user of the session did not release an advisory lock.
 CREATE OR REPLACE FUNCTION lambda_inbox.watch_locks(is_callers_transaction boolean) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -269,9 +277,13 @@ BEGIN
     RETURN true;
 END $$;
 
--- The commit trigger, which runs when a transaction with a claim commits. A handler's own COMMIT would store the key with only a part
--- of the effect, so the trigger accepts only the inbox's COMMIT, which has the transaction's ID in its text or follows prove(). If the
--- caller commits, it rejects a duplicate and a claim outside a transaction. It also sets synchronous_commit, and checks for late locks.
+-- The commit trigger, a deferred trigger that runs when a transaction with a claim commits. It does three things, in this order:
+--
+-- 1. If requested, it rejects a transaction that took a lock too late. See watch_locks().
+-- 2. It sets synchronous_commit, so that the COMMIT waits for the disk, except in one flush mode.
+-- 3. It checks who is committing, because a handler's own COMMIT would store the key with only part of the effect. The library's COMMIT
+--    either follows prove() or, in Rust, has "settle <transaction ID>" in its query text. If the claim lets the caller commit, the
+--    trigger instead rejects a duplicate, or a claim that was made outside a transaction.
 --
 -- The function uses nothing in our schema, because the handler may have switched to a role without privileges on it.
 CREATE OR REPLACE FUNCTION lambda_inbox.refuse_other_commits() RETURNS trigger
@@ -280,8 +292,9 @@ DECLARE
     unused text;
     late_lock text;
 BEGIN
-    -- Above READ COMMITTED, the claim has taken the snapshot, so a read after a lock misses what the lock's previous holder
-    -- changed. Rust asks for this check with a comment in its COMMIT, and the packages with watch_locks().
+    -- Above READ COMMITTED, the snapshot is taken no later than the claim. So if the handler takes a lock and then reads, it misses the
+    -- changes of the lock's previous holder. Rust requests this check with a comment in its COMMIT query, and Node and Python call
+    -- watch_locks().
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
         strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
         OR current_setting('inbox.earlier_locks', true) <> '')
@@ -295,9 +308,9 @@ BEGIN
         INTO late_lock FROM held
         WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
             AND CASE locktype
-            -- No other session can have changed a temporary table, or one that this transaction has created. DDL never updates
-            -- the row of the system column ctid, so its age is zero for a new table, or negative if one of up to a million
-            -- subtransactions has created it. A dropped table has no rows in the catalog, so it counts.
+            -- Ignore temporary tables and tables that this transaction created, because no other session can have changed them. We
+            -- recognize a new table by the xmin of its pg_attribute row for ctid, which DDL never updates. Its age is zero, or negative if
+            -- a subtransaction created the table (we allow for a million). A dropped table has no catalog rows, so its lock counts as late.
             WHEN 'relation' THEN (
                 SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(a.xmin) NOT BETWEEN -1000000 AND 0
                 FROM pg_class AS c LEFT JOIN pg_attribute AS a ON attrelid = c.oid AND attname = 'ctid' WHERE c.oid = relation
@@ -357,8 +370,8 @@ BEGIN
             MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
     END IF;
 
-    -- Without BEGIN, the query that claims also commits, either while it runs or afterwards, when there is no current query. So if
-    -- a later query commits, the caller had a transaction.
+    -- In autocommit mode, the claim commits either during the query that made it, or just afterwards, when current_query() is null. So if a
+    -- later query is committing, the caller must have opened a transaction.
     IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
         nullif(current_setting('inbox.claimed_at', true), '')::numeric,
         -- RESET ALL clears the setting.
@@ -367,9 +380,9 @@ BEGIN
         RETURN NULL;
     END IF;
 
-    -- A single query has claimed and is committing. That is safe if it has also done the work, in which case it holds a write lock on
-    -- another table. It must also be a CALL or a DO block, or have its own BEGIN or COMMIT, because a SELECT only tells its caller
-    -- whether to start the work, even if it has written something such as a log entry.
+    -- The same query made the claim and is now committing. That is safe only if the query also did the work, so we require a write lock on
+    -- another table. The query must also be a CALL or a DO block, or have its own BEGIN or COMMIT. A plain SELECT is rejected even if it
+    -- wrote something, such as a log entry, because its caller does the real work afterwards.
     --
     -- Only the first and the last word count, because the text between them may contain values from the message.
     IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
@@ -396,11 +409,11 @@ BEGIN
             'after BEGIN, on the same connection';
 END $$;
 
--- The condition of the commit trigger. It limits the trigger to the first row of a claim, so that a plain INSERT or a restore commits
--- as usual. Rust's claims have a comment in their text, and the SQL functions use a setting. That comment is split in two here, so that
--- the migration isn't mistaken for a claim.
+-- The commit trigger's WHEN condition. It is true only for the first row that a claim inserts, so a plain INSERT or a restore commits as
+-- usual. A claim is recognized by a marker comment in the query text (Rust), or by the setting inbox.claimed (the SQL functions). The
+-- marker is written as two strings below, so that the migration's own text doesn't match it.
 --
--- This is a function because Postgres parses a trigger's condition again for every statement. STABLE saves a snapshot for each row.
+-- This is a function because Postgres parses a trigger's condition again for every statement. STABLE avoids taking a snapshot for each row.
 CREATE OR REPLACE FUNCTION lambda_inbox.is_first_row_of_a_claim() RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -453,9 +466,9 @@ END $$;
 
 -- Makes this transaction's COMMIT wait until all earlier commits are on disk and on the synchronous standbys.
 --
--- A row can be visible before that: after a COMMIT with one flush, or if a session ended while its COMMIT waited for a standby. A crash
--- or failover would then lose the row. So each function whose result acknowledges a message calls flush() when it finds such a row.
--- A claim can't do so, because a duplicate's transaction rolls back, so its caller looks the key up afterwards.
+-- A committed row can be visible before it is durable: in one flush mode, or if a session ended while its COMMIT was waiting for a standby.
+-- A crash or failover could then lose the row, so a function calls flush() if its caller will acknowledge a message based on such a row. A
+-- claim can't flush, because a duplicate's transaction rolls back. That is why the caller looks the key up afterwards.
 --
 -- A COMMIT waits only if its transaction has written to the write-ahead log. setval() always does, takes no row lock, and leaves
 -- nothing to vacuum. The function has the owner's privileges, so that no role needs a grant on the sequence.
@@ -478,10 +491,13 @@ END $$;
 -- committed. Call it before you acknowledge a message, so that an ignored error or a forgotten COMMIT only causes a redelivery.
 -- It fails in a transaction that has written, because a transaction sees its own keys before they are committed.
 --
--- PL/pgSQL caches a plan until the next ANALYZE, and a plan that was made for a tiny table would read all of a consumer's keys. So each
--- lookup orders by message_id with sorting disabled, because only the primary key provides that order, whether it starts with message_id
--- or with consumer. It uses BETWEEN, because with `=` the planner would drop the ORDER BY. JIT is disabled, because an unavoidable sort
--- gets a cost that would trigger it. The sub-selects hide the values from the planner, which would otherwise plan every call again.
+-- PL/pgSQL caches a plan until the next ANALYZE, and a plan that was made for a tiny table would read all of a consumer's keys. The lookups
+-- therefore force the planner to use the primary key:
+--
+-- - They order by message_id with sorting disabled. Only the primary key has that order, whether it starts with message_id or consumer.
+-- - They use BETWEEN, because with `=` the planner would drop the ORDER BY.
+-- - They disable JIT, because a sort that can't be avoided would get a cost high enough to trigger it.
+-- - They wrap values in sub-selects, because the planner would otherwise replan every call for its values.
 CREATE OR REPLACE FUNCTION lambda_inbox.has_committed(consumer text, message_id text, source text DEFAULT 'sqs')
 RETURNS boolean
 LANGUAGE plpgsql STABLE SET enable_sort = off SET jit = off AS $$
@@ -491,7 +507,8 @@ DECLARE
     wanted_id text;
     needs_flush boolean;
 BEGIN
-    -- The flush for an earlier key also assigns a transaction ID. Only the trigger sets inbox.has_rows, and it may be disabled.
+    -- A transaction ID normally means that this transaction has written, but flush() for an earlier key also assigns one. After a flush, we
+    -- therefore look for a claim instead. We also check inbox.claimed, because the trigger that sets inbox.has_rows may be disabled.
     IF pg_current_xact_id_if_assigned() IS NOT NULL
         AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
     THEN

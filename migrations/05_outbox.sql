@@ -3,8 +3,8 @@
 --
 -- A handler calls publish(). A sender calls lock_unsent(), sends the messages, and calls note_sent(), all in one transaction.
 --
--- After an outage, the statistics still say that nothing is waiting, and every plan looks cheap. So the functions that read the outbox
--- disable all plans but index scans. That inflates the estimated costs, so they also disable JIT.
+-- After an outage, the planner's statistics still say that no message is waiting, so every plan looks cheap. The functions that search the
+-- outbox therefore disable sequential scans, and most also disable sorting. That inflates the estimated costs, so they disable JIT too.
 
 DO $$
 BEGIN
@@ -162,8 +162,9 @@ $$;
 -- The ID depends on the last hash of the fingerprint, which omits the fields that a resend may change. So a key that is reused for
 -- another body gets other IDs. It does not depend on the published body, so a rerun that publishes something else causes a mismatch.
 --
--- Receivers accept only a UUID of version 7. Ours begins with ffff, which is a time after the year 10000. No release stores such a time,
--- so a time-ordered receiver rejects the message, and `inboxctl reopen` cannot create a partition for it.
+-- The ID is formatted as a version 7 UUID, because receivers accept no other kind. It is a hash and contains no real time, so its timestamp
+-- begins with ffff, which is after the year 10000. No release stores such a time, so a receiver with the time-ordered layout rejects the
+-- message, and `inboxctl reopen` cannot create a partition for it. Publish to such a receiver with `fresh_id`.
 --
 -- It has the owner's privileges, so that a publisher needs no grant on outbox_salt. The salt is not a secret.
 CREATE OR REPLACE FUNCTION lambda_inbox.outbox_id(
@@ -377,7 +378,7 @@ BEGIN
             SELECT o.id FROM lambda_inbox.outbox AS o
             WHERE o.id = head.id AND (o.status = 'waiting' AND o.due_at <= now()) IS TRUE FOR UPDATE SKIP LOCKED);
     END LOOP;
-    -- With a plain `=`, the index of all due rows would have the right order too.
+    -- ANY makes the planner use outbox_unordered. With `=`, it could also choose outbox_due, which covers all destinations.
     ids := ids || ARRAY(
         SELECT o.id FROM lambda_inbox.outbox AS o
         WHERE o.done_at IS NULL AND o.status = 'waiting' AND o.position IS NULL
@@ -391,9 +392,9 @@ END $$;
 --
 --   groups    Lists of messages. Send the messages of a list in order, and stop at the first failure.
 --   has_more  Whether the same IDs may find more messages after note_sent().
---   open      The publishers' `transactions` that have not ended, so that their messages may still appear.
+--   open      The IDs in `transactions` that are still running. Those publishers' messages are not visible yet, but may appear later.
 --
--- The server ends the transaction shortly after `time_left`, because a frozen function would otherwise keep its locks.
+-- The server ends a statement or an idle transaction shortly after `time_left`, because a frozen function would otherwise keep its locks.
 CREATE OR REPLACE FUNCTION lambda_inbox.lock_unsent(ids uuid[], transactions xid8[], time_left interval) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off
 SET lock_timeout = '1s' AS $$

@@ -1,5 +1,5 @@
 -- Parking. Kinesis, DynamoDB Streams, Kafka and Amazon MQ can't redeliver a single record, and don't count its deliveries. So a record that
--- fails gets a row here, and judge_record() decides for all languages what happens to it. SQS consumers never use this file.
+-- fails gets a row in inbox_parked, and judge_record() decides what happens to it, for all languages. SQS messages never get a row here.
 -- See docs/guide/other-sources.md.
 --
 -- A row has one of these statuses:
@@ -7,7 +7,8 @@
 --   failing  The source still delivers the record.
 --   stored   The source may discard the record. It is retried from this table, and its group waits behind it.
 --   parked   The source may discard the record. It waits for an operator, and its group continues.
---   due      An operator has asked for a retry. The record runs like a stored one, but a single failure parks it again.
+--   due      An operator has asked for a retry. The record runs like a stored one. If it fails, it is parked again, unless it has a
+--            group and `may_overtake` is false, in which case it becomes stored.
 --
 -- Call each function outside of a message's transaction. A sudden backlog has no statistics, so the functions' settings make Postgres
 -- read an index in its order.
@@ -39,7 +40,7 @@ BEGIN
             record bytea NOT NULL,
             -- The time of the consumer's latest commit when the record last failed.
             last_commit timestamptz,
-            -- The number of consecutive failures or crashes before each of which the consumer had committed another record.
+            -- How many times in a row the record has failed or crashed although the consumer committed other records between attempts.
             strikes integer NOT NULL DEFAULT 0,
             -- How long the record waited behind its group before it first failed. That time does not count as failing.
             queued_for interval,
@@ -113,8 +114,8 @@ END $$;
 CREATE OR REPLACE FUNCTION lambda_inbox.lane_of(source text, group_id text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$ SELECT coalesce(hashtextextended($1 || $2, 0), 0) $$;
 
--- Lists the first stored or due records in a range of lanes. Only one index has this order, so no plan reads the rows of other groups.
--- While take_from() runs, it lists only the records of that source, so that take_records() remains the one place with the rules.
+-- Lists the first stored or due records in a range of lanes. Each query's order matches only one index, so no plan reads other lanes' rows.
+-- If take_from() has set inbox.only_source, only that source's records are listed, which lets take_from() reuse take_records().
 CREATE OR REPLACE FUNCTION lambda_inbox.waiting_in(consumer text, first_lane bigint, last_lane bigint, max_rows integer)
 RETURNS TABLE (
     lane bigint, id uuid, place bigint, status text, bytes integer, has_died boolean, runs_alone boolean, failed_at timestamptz, pause integer)
@@ -180,8 +181,10 @@ BEGIN
     RETURN greatest(keyed, by_time, '-infinity');
 END $$;
 
--- Counts a failure of a record that has a row, and returns its new status. A record is blamed for failing only if the consumer is shown to
--- work, so that an outage or a bad release doesn't park a whole stream. note_record() explains the arguments.
+-- Counts a failure of a record in inbox_parked, and returns its new status. The record is considered at fault only if other records are
+-- committing, or if few records have been blamed since the last commit, so that an outage or a bad release doesn't park a whole stream.
+--
+-- `why` is the reason to store, and `is_hopeless` means that the record can never succeed. note_record() explains the other arguments.
 CREATE OR REPLACE FUNCTION lambda_inbox.judge_record(
     row_id uuid, why text, is_hopeless boolean, error_code text, neighbours text, is_expiring boolean,
     patience_seconds bigint, may_overtake boolean
@@ -232,12 +235,14 @@ BEGIN
     verdict := CASE
         WHEN it.status = 'parked' OR (is_to_blame OR it.status = 'due') AND may_overtake THEN 'parked'
         WHEN is_to_blame OR it.status <> 'failing' THEN 'stored'
-        -- The consumer works, so the stream waits only once instead of for each record.
+        -- Other records are committing, so stop blocking the stream once this record's retry period is over. If the stream has already
+        -- waited for another record in the last hour, two failures are enough, so that it doesn't wait the full period for each record.
         WHEN is_alive AND has_had_its_time THEN 'stored'
         WHEN it.failures >= 2 AND waited_at IS NOT NULL AND (is_alive OR committed_at > waited_at) THEN 'stored'
         -- The source would soon discard it. The template's mappings give up after 1,000 retries.
         WHEN is_expiring AND it.failures >= 3 OR it.failures >= 500 THEN 'stored'
-        -- Only the next batch can show whether the record or the consumer is at fault.
+        -- Let the stream advance after at least an hour, because only later records can show whether the record or the consumer is at
+        -- fault.
         WHEN it.failures >= 3 AND seconds >= greatest(3600, patience_seconds) THEN 'stored'
         ELSE 'failing' END;
 
@@ -247,7 +252,8 @@ BEGIN
         waited_until = CASE WHEN it.status = 'failing' AND verdict <> 'failing' AND NOT is_hopeless THEN now() ELSE p.waited_until END
     WHERE p.id = row_id;
     IF it.status = 'stored' AND verdict = 'parked' AND it.lane <> 0 THEN
-        -- The next record has waited with this one. If it is bad too, the group does not wait again.
+        -- Count the time that the group's next record has already waited as failing time, so that the group doesn't wait the full retry
+        -- period again if that record fails too.
         UPDATE lambda_inbox.inbox_parked AS p SET queued_for = '0'
         WHERE p.id = (SELECT w.id FROM lambda_inbox.waiting_in(it.consumer, it.lane, it.lane, 1) AS w);
     END IF;
@@ -266,6 +272,9 @@ END $$;
 --   error_code   The SQLSTATE, if a statement has failed.
 --   neighbours   'processed' if another record of the batch has committed in this invocation, 'duplicate' if in an earlier one, or null.
 --   is_expiring  Whether the source would soon discard the record.
+--
+-- `patience_seconds` is how long a record must keep failing before it can be parked, unless it can never succeed. `may_overtake` allows a
+-- record that has a group to be parked, so that later records overtake it. Otherwise the record is stored, and its group waits.
 CREATE OR REPLACE FUNCTION lambda_inbox.note_record(
     consumer text, id uuid, source bytea, message_id bytea, key bytea, group_id bytea, reason bytea, record bytea,
     cause text, error_code text, neighbours text, is_expiring boolean, patience_seconds bigint, may_overtake boolean
@@ -293,7 +302,8 @@ BEGIN
     ELSIF has_failed THEN
         it.status := lambda_inbox.judge_record(row_id, why, cause = 'hopeless', error_code, neighbours, is_expiring, patience_seconds, may_overtake);
     END IF;
-    -- ActiveMQ makes six deliveries, which leaves one to spare.
+    -- Store a record whose failures can't be counted, or that must wait behind others. Also store an expiring record that could not run
+    -- once it has had five attempts, which is below ActiveMQ's limit of six.
     IF it.status = 'failing' AND (id IS NULL OR cause = 'behind' OR cause = 'not_run' AND is_expiring AND it.failures >= 5) THEN
         UPDATE lambda_inbox.inbox_parked AS p SET status = 'stored' WHERE p.id = row_id;
         RETURN 'stored';
@@ -324,8 +334,9 @@ END $$;
 -- Leases up to 100 stored or due records to an invocation that ends in `seconds`. Only one invocation at a time has the records of a lane,
 -- which keeps their order. If that invocation crashes, the records are leased one at a time, and a second crash counts as a failure.
 --
--- `is_repeat` means that an earlier delivery had already finished the invocation's batch. A record from this table may have crashed that
--- invocation before it could respond. So this one gets no records while a lease is outstanding, or its partition might never advance.
+-- `is_repeat` means that the batch was redelivered although an earlier invocation had finished it. That invocation may have crashed on a
+-- record from this table before it could respond. So a repeat gets no records while any lease is unreleased, even an expired one, because
+-- crashing again would keep the partition from advancing.
 CREATE OR REPLACE FUNCTION lambda_inbox.take_records(
     consumer text, seconds bigint, is_repeat boolean, patience_seconds bigint, may_overtake boolean
 ) RETURNS TABLE (id uuid, record bytea)
@@ -361,7 +372,7 @@ BEGIN
         CONTINUE WHEN head.lane = ANY (running.lanes);
         CONTINUE WHEN head.lane <> 0 AND head.pause > 0 AND extract(epoch FROM now() - head.failed_at) < least(head.pause, patience_seconds);
         stopped := stopped + lambda_inbox.stop_retry($1, head.lane);
-        -- Beyond this, the lane's next 100 records may still include some that must be parked again.
+        -- stop_retry() examines at most 5,000 records. If it has parked more than 4,900, the lane's next 100 may include some it missed.
         EXIT WHEN stopped > 4900;
         lanes := lanes || head.lane;
         EXIT WHEN cardinality(lanes) = 100;
@@ -378,7 +389,8 @@ BEGIN
             SELECT FROM next AS k WHERE k.runs_alone AND k.lane = n.lane AND k.lane <> 0 AND k.place < n.place)
     ), suspect AS (
         SELECT n.id, n.has_died AND n.runs_alone AS was_alone FROM next AS n
-        -- A record that must run alone has its turn when all others have been tried since.
+        -- Pick one record to run alone. A record whose lease has expired comes first. A record with runs_alone is picked only when every
+        -- ordinary record that could run next has a later last_failed_at.
         WHERE (n.rank = 1 OR n.lane = 0) AND (n.has_died OR n.runs_alone AND NOT EXISTS (
             SELECT FROM harmless AS h WHERE (h.rank = 1 OR h.lane = 0) AND h.failed_at <= n.failed_at))
         ORDER BY n.has_died DESC, CASE WHEN NOT n.has_died THEN n.failed_at END, n.place LIMIT 1

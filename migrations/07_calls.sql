@@ -4,8 +4,8 @@
 -- The functions run with the owner's privileges, so that existing roles need no new grants. A role that may insert keys may record
 -- calls, and a role that may delete keys may list, resolve and prune them.
 --
--- The functions disable sequential scans and sorting, because a plan that was made for a tiny table would otherwise read all rows
--- after the table has grown.
+-- Most of the functions disable sequential scans, because a plan that was cached for a tiny table would otherwise read all rows after the
+-- table has grown.
 
 DO $$
 BEGIN

@@ -112,7 +112,8 @@ BEGIN
             SELECT least(pruned_until, cut_off) FROM lambda_inbox.inbox_retention WHERE consumer = current_name AND pruned_until IS NOT NULL
         ) END;
         CONTINUE WHEN until IS NULL;
-        -- A parked or stored record needs its results for as long as it waits, so the consumer's results don't age during that time.
+        -- A record in inbox_parked, whatever its status, may still need its results. So the cutoff moves back by the age of the consumer's
+        -- first record in that table.
         until := until - coalesce((
             SELECT greatest(now() - first_failed_at, '0') FROM lambda_inbox.inbox_parked WHERE consumer = current_name ORDER BY position LIMIT 1
         ), '0');
@@ -136,9 +137,9 @@ END $$;
 -- `source_lifetime` is how long a message can be redelivered: its time in the queue or stream, plus its time in the DLQ. SQL cannot ask
 -- the source, so the caller must state it. A shorter retention is rejected.
 --
--- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row lacks the key's source, so
--- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this one index lookup. Keys that stay don't count towards `max_rows`,
--- or a caller that never passes `after` would not get past them.
+-- A key is also kept while a row of inbox_parked refers to it, because that record may be retried at any time. The row doesn't store the
+-- key's source, so keys with the same ID from other sources are kept too. OFFSET 0 and IS TRUE force one index lookup for each key. Kept
+-- keys don't count towards `max_rows`, because a caller that never passes `after` would otherwise never get past them.
 --
 -- Returns JSON with these fields:
 --
@@ -161,7 +162,7 @@ DECLARE
     total bigint := 0;
     next_key json;
     results json;
-    -- A job that ignores `next` still keeps up if each message makes this many calls.
+    -- The batch size for results is this multiple of max_rows, so that a job that ignores `next` keeps up with four calls per message.
     results_per_key CONSTANT integer := 4;
 BEGIN
     -- No source keeps messages for less than a minute, and Postgres reads '18' as 18 seconds.
@@ -177,7 +178,8 @@ BEGIN
     IF NOT lambda_inbox.may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune records its retention itself, because a prune of all consumers lists each one here without being responsible for it.
+    -- Rust's prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here, and
+    -- this statement would overwrite the retentions that other deployments have recorded.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM lambda_inbox.note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;

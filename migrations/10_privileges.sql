@@ -1,8 +1,9 @@
 -- The privileges that every migration restores. The scripts in crates/lambda-inbox-store/roles grant the privileges on the tables. The
 -- loops below give existing roles what a newer schema version needs, so that they keep working without those scripts.
 
--- Default privileges may have revoked this. Each function has its caller's privileges, checks its caller, or is listed in
--- docs/SECURITY.md.
+-- ALTER DEFAULT PRIVILEGES may have revoked EXECUTE from PUBLIC, so we grant it explicitly. That is safe because each of these functions
+-- runs with its caller's privileges, checks its caller, or is listed in docs/SECURITY.md. The role scripts grant EXECUTE on claim(),
+-- claim_message() and the other functions that consumers call.
 GRANT EXECUTE ON FUNCTION
     lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text),
     lambda_inbox.check_consumer(text, text, text, text[]),
