@@ -250,6 +250,8 @@ DO $$ BEGIN
     prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call,
     seconds_of, session_waits, shared_names, source_of, stop_retry, stored_id, take_from, take_records,
     unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;
+  -- Only schema versions before 33 have these.
+  DROP FUNCTION IF EXISTS find_attempt, prune_calls, prune_results;
   DROP SCHEMA lambda_inbox;
 END $$;
 COMMIT;

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
 from support import ACCOUNT, LATEST_VERSION, ROOT, Consumer, Database, PgBouncer, find_program, record
-from support.commands import DRIVERS, command
+from support.commands import DRIVERS, INBOXCTL, command
 from support.manual import marked
 
 FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
@@ -92,14 +92,19 @@ class Migrate(unittest.TestCase):
             said = subprocess.check_output([psql, "-XqAt", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True)
             self.assertEqual(said.split()[-1], f"{before}|{LATEST_VERSION}")
 
-    def test_the_manuals_command_runs_the_files_on_an_old_schema(self):
+    def test_the_manuals_command_migrates_without_a_time_limit(self):
         database = self.database((FORMATS / "5.sql").read_text())
+        database.connection.execute("""
+            CREATE TABLE seen (timeout text);
+            CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql
+                AS 'BEGIN INSERT INTO public.seen VALUES (current_setting(''statement_timeout'')); END';
+            CREATE EVENT TRIGGER note ON ddl_command_start EXECUTE FUNCTION note()""")
         psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
-        variables = {"DATABASE_URL": database.url, "PATH": os.pathsep.join([os.path.dirname(psql), os.environ["PATH"]])}
-        subprocess.run(["bash", "-ec", marked("migrate-by-hand")], cwd=ROOT, env=variables, check=True, capture_output=True)
-        shape = database.one(SHAPE)
+        path = os.pathsep.join([os.path.dirname(psql), os.path.dirname(INBOXCTL), os.environ["PATH"]])
+        variables = {"DATABASE_URL": database.url, "PATH": path}
+        subprocess.run(["bash", "-ec", marked("migrate-without-limit")], env=variables, check=True, capture_output=True)
+        self.assertEqual(database.one("SELECT array_agg(DISTINCT timeout) FROM seen"), ["0"])
         self.says(migrate("pg", database.url), f"were up to date: version {LATEST_VERSION}.")
-        self.assertEqual(len(database.one(SHAPE)), len(shape))
 
     def test_of_all_at_once_one_creates_the_tables_also_behind_a_pooler(self):
         database = self.database()

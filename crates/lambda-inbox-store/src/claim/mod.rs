@@ -15,8 +15,8 @@
 //!    constraint trigger `inbox_commit` (`inbox_by_time_commit` in the time-ordered layout), which
 //!    runs at COMMIT. It raises an error unless the committing query contains the token that
 //!    [`Claim::settle`] sends, and Postgres then rolls back both key and effect.
-//!    The trigger recognizes a claim by the comment `/*inbox claim*/` in its SQL. This crate's
-//!    `schema.sql` has the trigger and its function, `refuse_other_commits()`.
+//!    The trigger recognizes a claim by the comment `/*inbox claim*/` in its SQL.
+//!    `migrations/01_claims.sql` has the trigger and its function, `refuse_other_commits()`.
 //! 2. **The read-only session.** After a handler's ROLLBACK or failed COMMIT, its next writes would
 //!    commit without the key, and be repeated on redelivery. They fail instead, because the inbox
 //!    has made the session read-only. [`crate::connection`] describes the limits of this safeguard.

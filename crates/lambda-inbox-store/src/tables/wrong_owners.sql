@@ -85,7 +85,11 @@ WITH inbox AS (
         'waiting_in(text, bigint, bigint, integer)',
         'waiting_sources(text)',
         'watch_locks(boolean)',
-        'why_unsendable(text, text, jsonb, text, integer, integer)')
+        'why_unsendable(text, text, jsonb, text, integer, integer)',
+        -- The migration drops these, which only their owner can do.
+        'find_attempt(text, text, text)',
+        'prune_calls(text[], timestamp with time zone, integer)',
+        'prune_results(text[], timestamp with time zone, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.
     SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true

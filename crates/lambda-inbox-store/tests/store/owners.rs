@@ -301,6 +301,21 @@ async fn what_a_migration_creates_for_citus_belongs_to_the_owner() {
 }
 
 #[tokio::test]
+async fn on_citus_an_owner_who_cannot_change_the_prunes_table_is_told_the_remedy() {
+    let mut world = World::new(&dump("32")).await;
+    let prune = User::new(&world.database).await.name;
+    let sql = format!("{CITUS} ALTER TABLE lambda_inbox.inbox_by_time OWNER TO {prune}");
+    run(&mut world.superuser, &sql).await;
+    let error = migrate_as(&mut world.owner.connection).await.unwrap_err();
+    assert!(
+        error.contains("migrate once as an administrator"),
+        "{error}"
+    );
+    migrate_as(&mut world.superuser).await.unwrap();
+    migrate_as(&mut world.owner.connection).await.unwrap();
+}
+
+#[tokio::test]
 async fn the_script_for_citus_says_what_it_lacks() {
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();
