@@ -82,36 +82,26 @@ async fn a_batch_that_fails_as_a_whole_becomes_dead_letters_as_a_whole() {
 
 /// With its default settings, a mapping deletes the whole batch after any response.
 #[tokio::test]
-async fn a_mapping_that_ignores_responses_loses_nothing() {
+async fn a_mapping_that_ignores_responses_runs_nothing_and_loses_nothing() {
     let emulator = Emulator::from_env();
     let mut bank = Bank::open().await;
-    let settings = QueueSettings {
-        max_receive_count: 20,
-        ..QueueSettings::default()
-    };
-    let queue = Queue::create(&emulator, "payments", settings).await;
+    let queue = Queue::create(&emulator, "payments", QueueSettings::default()).await;
     let function = bank
         .function(&emulator)
         .without_env(DECLARATION)
         .deploy()
         .await;
-    queue.send(&payment_to(0, "late")).await;
-    for number in 1..10 {
-        queue.send(&payment(number)).await;
+    let bodies = [payment_to(0, "nobody"), payment(1)];
+    for body in &bodies {
+        queue.send(body).await;
     }
 
     function.map_with_defaults(&queue).await;
-    bank.assert_booked_once(1..10).await;
     eventually("an error that names the variable", true, async || {
         let lines = function.log_lines().await;
         lines.iter().any(|line| line.contains(DECLARATION))
     })
     .await;
-    sqlx::query("INSERT INTO account (id, balance) VALUES ('late', 0)")
-        .execute(&mut bank.connection)
-        .await
-        .unwrap();
-    bank.assert_booked_once(0..10).await;
-    queue.wait_until_empty().await;
-    queue.assert_dead_letters([]).await;
+    queue.assert_dead_letters(bodies).await;
+    bank.assert_booked_now([]).await;
 }

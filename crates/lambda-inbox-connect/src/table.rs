@@ -76,7 +76,7 @@ table! {
     "Consumers" {
         /// Enable this if every SQS event source mapping of the function has
         /// `ReportBatchItemFailures`. Otherwise, on Lambda,
-        /// [a failed message fails its whole batch](../guide/deploying.md#partial-batch-responses).
+        /// [the function processes no SQS message](../guide/deploying.md#partial-batch-responses).
         REPORT_BATCH_ITEM_FAILURES = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES", SWITCH, default: "off";
         /// How many connections each execution environment holds, and so how many messages run at
         /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust

@@ -2,7 +2,6 @@
 //! [`Outcome`](crate::Outcome) instead.
 
 use lambda_inbox_connect::chain;
-use lambda_inbox_connect::table::REPORT_BATCH_ITEM_FAILURES;
 use lambda_inbox_store::Consumer;
 use lambda_runtime::Diagnostic;
 
@@ -57,21 +56,6 @@ pub enum InboxError {
         /// The number of such records.
         count: usize,
     },
-    /// Some SQS messages need redelivery, and the deployment has not declared that Lambda reads
-    /// partial batch responses.
-    #[error(
-        "consumer {consumer}: {count} message(s) need redelivery, so the whole batch is retried \
-         and its committed messages will be skipped; to retry only the failed messages, enable \
-         ReportBatchItemFailures on the event source mapping, and then set \
-         {REPORT_BATCH_ITEM_FAILURES}=on"
-    )]
-    #[non_exhaustive]
-    PartialResponsesOff {
-        /// The consumer.
-        consumer: Consumer,
-        /// The number of such messages.
-        count: usize,
-    },
     /// Some records were not processed, and their event source can only retry the whole batch.
     #[error(
         "consumer {consumer}: {count} record(s) are not done, so the whole batch comes again \
@@ -122,9 +106,7 @@ impl From<InboxError> for Diagnostic {
             InboxError::Outage { .. } => "LambdaInbox.DatabaseOutage",
             InboxError::Fifo { .. } => "LambdaInbox.FifoNeedsSingleMessages",
             InboxError::Unidentified { .. } => "LambdaInbox.RecordWithoutMessageId",
-            InboxError::PartialResponsesOff { .. } | InboxError::Incomplete { .. } => {
-                "LambdaInbox.Incomplete"
-            }
+            InboxError::Incomplete { .. } => "LambdaInbox.Incomplete",
             InboxError::NoSource { .. } => "LambdaInbox.NoSource",
         };
         Self {

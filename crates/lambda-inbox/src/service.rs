@@ -9,8 +9,8 @@
 //!    exists, the message is a duplicate and the handler does not run.
 //! 3. The **partial batch response** lists every message that is not proven to have committed. SQS
 //!    redelivers those, and Lambda deletes the others. The only exception is opt-in:
-//!    [`MismatchPolicy::Skip`](crate::MismatchPolicy::Skip). If Lambda might ignore the list, the
-//!    invocation fails instead, and SQS redelivers the whole batch.
+//!    [`MismatchPolicy::Skip`](crate::MismatchPolicy::Skip). If Lambda might ignore the list, no
+//!    message runs.
 //!
 //! A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and
 //! the redelivery processes the message. After the COMMIT, the redelivery finds the key and is
@@ -22,7 +22,7 @@
 use crate::batch::{Batch, Engine, partial_batch_response};
 use crate::deadline::Deadline;
 use crate::error::InboxError;
-use crate::process::may_report_failures;
+use crate::process::require_partial_responses;
 use crate::record::{Record, assign_keys};
 use crate::settings::Settings;
 use aws_lambda_events::sqs::SqsBatchResponse;
@@ -33,8 +33,7 @@ use tracing::Instrument;
 ///
 /// # Errors
 /// Fails the whole invocation if the engine does not support the queue, or if a record has no id to
-/// report, or if a message needs redelivery and [the response cannot say so](may_report_failures).
-/// By default, it also fails if the database was unusable and nothing committed. SQS then
+/// report. By default, it also fails if the database was unusable and nothing committed. SQS then
 /// redelivers all messages.
 pub(crate) async fn process_sqs_batch(
     engine: &dyn Engine,
@@ -42,6 +41,9 @@ pub(crate) async fn process_sqs_batch(
     mut records: Vec<Record>,
     deadline: &Deadline,
 ) -> Result<SqsBatchResponse, InboxError> {
+    if !records.is_empty() {
+        require_partial_responses(&settings.consumer);
+    }
     engine.check_supported(&records, settings)?;
 
     // Step 1. Find the keys. A record that has none is rejected, and is reported as failed.
@@ -52,13 +54,7 @@ pub(crate) async fn process_sqs_batch(
 
     // Step 3. List what SQS must redeliver, unless the whole invocation must fail.
     batch.check_invocation()?;
-    let response = partial_batch_response(&batch.records);
-    let count = response.batch_item_failures.len();
-    if count > 0 && !may_report_failures() {
-        let consumer = settings.consumer.clone();
-        return Err(InboxError::PartialResponsesOff { consumer, count });
-    }
-    Ok(response)
+    Ok(partial_batch_response(&batch.records))
 }
 
 /// Processes the records after [`assign_keys`] has run, and returns the batch with a verdict for

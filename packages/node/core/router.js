@@ -4,6 +4,7 @@
 // and broker events to streams/, and direct invocations by `inboxctl verify` to verify/. Those two
 // are loaded on first use, to keep cold starts short.
 
+const { requirePartialResponses } = require('./batch/response');
 const { read } = require('./record/messages');
 const { processSqsBatch } = require('./service');
 
@@ -17,6 +18,7 @@ const { processSqsBatch } = require('./service');
 async function route(engine, event) {
   const { settings, context, spans } = engine.invocation;
   const { messages, isStream } = read(event, settings.reading);
+  if (!isStream) requirePartialResponses(settings.consumer, event);
   engine.invocation.batchSize = messages.length;
 
   return spans.batch(messages, async () => {

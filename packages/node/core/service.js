@@ -12,13 +12,13 @@
 // 3. The partial batch response lists every message that is not proven to have committed. SQS
 //    redelivers those, and Lambda deletes the others. The exceptions are `mismatch: 'skip'`,
 //    and a handler of `exactlyOnce` that calls `claim.nothing()`. If Lambda might ignore the list,
-//    the invocation fails instead, and SQS redelivers the whole batch.
+//    no message runs (see batch/response.js).
 //
 // A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and the
 // redelivery processes the message. After the COMMIT, the redelivery finds the key and is
 // acknowledged as a duplicate. By default, keys are kept for longer than SQS can keep a message.
 
-const { sqsResponse } = require('./batch/response');
+const { partialBatchResponse } = require('./batch/response');
 const { postpone } = require('./batch/turns');
 const { applyBackoff } = require('./pause/retry');
 
@@ -40,7 +40,7 @@ async function processSqsBatch(engine, messages) {
 
   // Neither the outbox nor the visibility timeouts of failed messages can change a verdict.
   await Promise.all([engine.sendOutbox(), applyBackoff(settings, log, verdicts, deadline)]);
-  return sqsResponse(settings.consumer, verdicts);
+  return partialBatchResponse(verdicts);
 }
 
 /**

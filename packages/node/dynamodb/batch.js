@@ -11,7 +11,7 @@ const { nameOf } = require('../core/key/expiring');
 const { RESERVE_MS, isOpen, read } = require('../core/record/messages');
 const { applyBackoff } = require('../core/pause/retry');
 const { count, report, warnAboutNilIds } = require('../core/batch/report');
-const { sqsResponse } = require('../core/batch/response');
+const { partialBatchResponse, requirePartialResponses } = require('../core/batch/response');
 const { reason } = require('../core/ground/errors');
 const { postpone } = require('../core/batch/turns');
 const { ifInboxCommits } = require('../core/outcome/verdict');
@@ -74,6 +74,7 @@ class Batch {
         `the inbox on DynamoDB supports only events of SQS, and this one is from ${source}; use createInbox and Postgres`,
       );
     }
+    requirePartialResponses(settings.consumer, event);
     return spans.batch(messages, () => this.process(event, messages));
   }
 
@@ -97,7 +98,7 @@ class Batch {
       if (messages.every(isOpen)) throw outage;
       log('error', outage.message);
     }
-    return sqsResponse(settings.consumer, judged);
+    return partialBatchResponse(judged);
   }
 
   /** @param {Message[]} messages */

@@ -16,6 +16,7 @@ from urllib.request import Request, urlopen
 from support import ROOT, Consumer, conformance, emulator, record, sqs_cases
 from support.create_inbox import Function, for_each, ids, message
 from support.manual import marked
+from support.responses import cases_for, check_case, variables_of
 from support.waiting import wait_until
 
 QUOTED = "QUOTED-FROM-THE-BODY"
@@ -100,14 +101,14 @@ class DynamoDB(unittest.TestCase):
         cls.addClassCleanup(lambda: [function.stop() for function in cls.functions])
 
     @for_each(only=one_of_each_language)
-    def test_a_failed_message_fails_the_invocation_if_lambda_may_ignore_the_response(self, like):
-        function = OnDynamoDB(like.language, like.client, like.database, {"AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand"})
-        self.addCleanup(function.stop)
-        function.forget()
-        first, second = message(amount=1), message(amount=1)
-        self.assertIn("need redelivery", function.invoke({"Records": [first, second | {"body": "<order/>"}]})["error"])
-        self.assertEqual(function.outcomes(*received(3, first, second)), ["duplicate", "processed"])
-        self.assertEqual(function.effects(first, second), [1, 1])
+    def test_no_message_runs_unless_lambda_reads_the_response(self, like):
+        for case in cases_for("dynamodb"):
+            function = OnDynamoDB(like.language, like.client, like.database, variables_of(case))
+            self.addCleanup(function.stop)
+            function.forget()
+            healthy, failing = message(amount=1), record("<order/>")
+            runs = check_case(self, case, function, function.consumer.process, healthy, failing)
+            self.assertEqual(function.effects(healthy), [runs], case["name"])
 
     @for_each
     def test_each_answer_of_dynamodb_has_its_outcome(self, function):

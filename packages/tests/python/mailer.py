@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import still_clock
-from lambda_inbox import Incomplete, Permanent, once_on_redis
+from lambda_inbox import Permanent, once_on_redis
 
 logging.basicConfig(format="%(message)s", level=logging.INFO)
 
@@ -97,6 +97,6 @@ for line in sys.stdin:
     try:
         with still_clock.invocation(delivery, print_outcome=None if os.environ["LOGS_OUTCOMES"] else print_outcome) as context:
             response = consume(delivery["event"], context)
-    except (TypeError, Incomplete) as error:
+    except TypeError as error:
         response = {"error": str(error)}
     print(json.dumps(response), flush=True)

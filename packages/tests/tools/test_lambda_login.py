@@ -90,6 +90,7 @@ class GeneratedFunction:
             "HOME": str(self.project),
             "AWS_LAMBDA_FUNCTION_NAME": "shop",
             "AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand",
+            "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES": "on",
             "LAMBDA_INBOX_DB_HOST": REMOTE,
             "LAMBDA_INBOX_DB_PORT": str(urlsplit(self.wire.url).port),
             "LAMBDA_INBOX_DB_NAME": self.database.name,

@@ -29,7 +29,6 @@ use crate::error::{InboxError, Outage};
 use crate::metrics;
 use crate::outbox::Published;
 use crate::outcome::Verdict;
-use crate::process::may_report_failures;
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -99,11 +98,9 @@ impl Batch {
     }
 
     /// Returns whether the engine must look up all keys before it runs any handler, and pass the
-    /// results to [`acknowledge_duplicates_first`](Self::acknowledge_duplicates_first). That is
-    /// useless without a partial batch response, because a postponed record fails the invocation.
+    /// results to [`acknowledge_duplicates_first`](Self::acknowledge_duplicates_first).
     pub(crate) fn needs_lookup_first(&self) -> bool {
-        may_report_failures()
-            && turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
+        turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
     }
 
     /// Marks records as duplicates if an earlier delivery has already finished them. The other
@@ -266,10 +263,9 @@ impl Batch {
         if count > 0 {
             return Err(InboxError::Unidentified { consumer, count });
         }
-        let can_acknowledge_some = !self.is_from_sqs() || may_report_failures();
         if let Some(outage) = self.verdicts().find(|verdict| verdict.is_outage())
             && self.settings.outage_policy == OutagePolicy::FailInvocation
-            && !(can_acknowledge_some && self.records.iter().any(Record::is_committed))
+            && !self.records.iter().any(Record::is_committed)
         {
             metrics::increment(metrics::OUTAGES, consumer.as_str());
             let source = Outage(outage.reason.clone().unwrap_or_default().into_owned());

@@ -73,7 +73,7 @@ pub(crate) fn builder(
         let feature = setting.feature;
         return Err(DatabaseEnvError::NotBuiltIn { variable, feature }.into());
     }
-    // This only validates the variable, which `process::may_report_failures` reads.
+    // This only validates the variable, which `process::require_partial_responses` reads.
     env.get(REPORT_BATCH_ITEM_FAILURES, switch)?;
     Ok(InboxBuilder {
         table: Table {

@@ -1,5 +1,6 @@
 'use strict';
 
+const { jsonLog } = require('../ground/log');
 const { isOpen } = require('../record/messages');
 const { mayReportFailures } = require('../settings');
 
@@ -7,18 +8,19 @@ const { mayReportFailures } = require('../settings');
 /** @import { Judged } from '../outcome/outcomes.js' */
 
 /**
- * The response to an SQS event. Throws if a message needs redelivery and Lambda might ignore the response.
- * @type {(consumer: string, judged: Judged[]) => Response}
+ * Exits the process if an SQS event has messages and Lambda might ignore the response. Throwing would not be safe, because a wrapper
+ * could turn the error into a response. `inboxctl verify` reads the responses to its direct invocations itself.
+ * @type {(consumer: string, event: any) => void}
  */
-function sqsResponse(consumer, judged) {
-  const response = partialBatchResponse(judged);
-  const count = response.batchItemFailures.length;
-  if (!count || mayReportFailures()) return response;
-  const text =
-    `consumer ${consumer}: ${count} message(s) need redelivery, so the whole batch is retried and its committed messages will be ` +
-    'skipped; to retry only the failed messages, enable ReportBatchItemFailures on the event source mapping, and then set ' +
-    'LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on';
-  throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
+function requirePartialResponses(consumer, event) {
+  if (mayReportFailures() || !event.Records.length || ['look-up', 'probe'].includes(event.lambdaInbox)) return;
+  // The user's logger might still be buffering the line when the process exits.
+  jsonLog(consumer)(
+    'error',
+    'no message was processed and the process is exiting, because Lambda might delete failed messages; enable ReportBatchItemFailures ' +
+      'on every SQS event source mapping of the function, and then set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on',
+  );
+  process.exit(1);
 }
 
 /**
@@ -38,4 +40,4 @@ function partialBatchResponse(judged) {
   return response;
 }
 
-module.exports = { partialBatchResponse, sqsResponse };
+module.exports = { partialBatchResponse, requirePartialResponses };

@@ -5,7 +5,6 @@
 
 const { POSTPONED } = require('../outcome/verdict');
 const { RESERVE_MS, isSuspect, receivesOf } = require('../record/messages');
-const { mayReportFailures } = require('../settings');
 
 /** @import { Message } from '../record/messages.js' */
 
@@ -129,12 +128,11 @@ function messagesToPostpone(messages) {
 }
 
 /**
- * Marks the messages that `messagesToPostpone` names, and warns of them. That is useless without a partial batch response, because a
- * postponed message fails the invocation.
+ * Marks the messages that `messagesToPostpone` names, and warns of them.
  * @type {(messages: Message[], log: import('../ground/log.js').Log) => void}
  */
 function postpone(messages, log) {
-  const postponed = mayReportFailures() ? messagesToPostpone(messages) : [];
+  const postponed = messagesToPostpone(messages);
   for (const message of postponed) message.state.postpone();
   if (postponed.length) log('warn', `postponed ${postponed.length} redelivered message(s), ${POSTPONED}`);
 }

@@ -10,7 +10,6 @@
 const { Lanes } = require('../batch/lanes');
 const { count, report, warnAboutNilIds } = require('../batch/report');
 const { isReadOnly } = require('../ground/errors');
-const { mayReportFailures } = require('../settings');
 const { checkDeployment } = require('./checks');
 const { findDuplicates, queryWithRetry } = require('./look-up');
 
@@ -108,10 +107,7 @@ class PostgresEngine {
     const attempts = messages.map(({ state }) => state.attempt);
     const outage = attempts.find((attempt) => attempt?.obstacle?.isOutage || isReadOnly(attempt?.claimError));
     // A stream cannot acknowledge individual records, so its skipped duplicates do not count.
-    // Without a partial batch response, neither can SQS.
-    const madeProgress = messages.some(
-      ({ state, item: streamRecord }) => state.isDone && (streamRecord ? state.attempt : mayReportFailures()),
-    );
+    const madeProgress = messages.some(({ state, item: streamRecord }) => state.isDone && (!streamRecord || state.attempt));
     if (!outage || madeProgress) return;
     count(this.invocation.consumer, ['outages']);
     // `form` has the steps in which `createInbox` and `exactlyOnce` differ.

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from .batch.response import require_partial_responses
 from .postgres.engine import PostgresEngine
 from .record.messages import read_event
 from .service import process_sqs_batch
@@ -16,6 +17,8 @@ async def route(engine: PostgresEngine, event: object) -> dict[str, Any]:
     """Parses an event into messages with their keys, and processes them within the batch's span."""
     invocation = engine.invocation
     messages, is_stream = read_event(event, invocation.settings.reading)
+    if not is_stream:
+        require_partial_responses(invocation.consumer, event)
     invocation.batch_size = len(messages)
 
     with invocation.spans.batch(messages):

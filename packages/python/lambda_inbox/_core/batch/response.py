@@ -2,15 +2,32 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from typing import Any
 
-from ..ground.errors import Incomplete
+from ..ground.log import log_of
 from ..outcome.outcomes import Judged
 from ..settings import may_report_failures
+from ..source.middleware import as_sent
 from .invocation import Invocation
 
 Function = Callable[[dict[str, Any], Any], dict[str, Any]]
+
+
+def require_partial_responses(consumer: str, event: object) -> None:
+    """Exits the process if an SQS event has messages and Lambda might ignore the response. Raising would not be safe, because a wrapper
+    could turn the error into a response. `inboxctl verify` reads the responses to its direct invocations itself."""
+    if may_report_failures() or not as_sent(event)["Records"] or as_sent(event).get("lambdaInbox") in ("look-up", "probe"):
+        return
+    # The user's logger might still be buffering the line when the process exits.
+    log_of(consumer)(
+        "error",
+        "no message was processed and the process is exiting, because Lambda might delete failed messages; enable ReportBatchItemFailures "
+        "on every SQS event source mapping of the function, and then set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on",
+    )
+    # A wrapper could catch the exception that sys.exit() raises.
+    os._exit(1)
 
 
 async def delay_retries(invocation: Invocation, judged: Judged) -> None:
@@ -21,13 +38,7 @@ async def delay_retries(invocation: Invocation, judged: Judged) -> None:
         await apply_backoff(judged, invocation.ends, invocation.settings, invocation.log, invocation.is_async)
 
 
-def sqs_response(consumer: str, judged: Judged) -> dict[str, Any]:
-    """Lists the messages that need redelivery. Raises if there are any and Lambda might ignore the response."""
+def partial_batch_response(judged: Judged) -> dict[str, Any]:
+    """Lists the messages that need redelivery."""
     failed = dict.fromkeys(message.record["messageId"] for message, _ in judged if message.is_open)
-    if failed and not may_report_failures():
-        raise Incomplete(
-            f"consumer {consumer}: {len(failed)} message(s) need redelivery, so the whole batch is retried and its committed messages "
-            "will be skipped; to retry only the failed messages, enable ReportBatchItemFailures on the event source mapping, and then "
-            "set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on"
-        )
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}

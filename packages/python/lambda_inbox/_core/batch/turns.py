@@ -15,7 +15,6 @@ from ..ground.deadline import RESERVE
 from ..ground.log import Log
 from ..outcome.verdict import WHY_POSTPONED
 from ..record.messages import Message
-from ..settings import may_report_failures
 
 # From this receive on, a message is a suspect: its handler may never end.
 SUSPECT = 3
@@ -124,10 +123,9 @@ def postpone(messages: list[Message], log: Log) -> None:
     """For SQS, before any handler runs. Marks the messages that must not start, so that finished ones are acknowledged first.
 
     Even receives hold nobody, because a program that fails its invocation for any open message would otherwise never run them.
-    Postponing is useless without a partial batch response, because a postponed message fails the invocation.
     """
     highest = max((it.receives for it in _beginnings(messages, lambda it: it.state.is_done) if not it.state.is_mismatch), default=0)
-    if highest < SUSPECT or highest % 2 == 0 or not may_report_failures():
+    if highest < SUSPECT or highest % 2 == 0:
         return
     postponed = [it for it in messages if it.state.can_run and it.receives > 1]
     for message in postponed:

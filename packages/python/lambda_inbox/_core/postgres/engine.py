@@ -7,7 +7,6 @@ from ..batch.lanes import CrashDetector, Lanes, Parking
 from ..batch.report import report, warn_about_nil_ids
 from ..outcome.outcomes import Judged
 from ..record.messages import Message
-from ..settings import may_report_failures
 from .checks import check_deployment
 from .look_up import count_outage, find_duplicates, query_with_retry
 from .look_up_policy import LookUpPolicy
@@ -67,10 +66,7 @@ class PostgresEngine:
         attempts = (message.state.attempt for message in messages)
         error = next((attempt.claim_error for attempt in attempts if attempt and attempt.is_outage), None)
         # A stream cannot acknowledge individual records (`item`), so its skipped duplicates do not count.
-        # Without a partial batch response, neither can SQS.
-        made_progress = any(
-            message.state.is_done and (message.state.attempt if message.item else may_report_failures()) for message in messages
-        )
+        made_progress = any(message.state.is_done and (not message.item or message.state.attempt) for message in messages)
         if error and not made_progress:
             count_outage(self.invocation)
             self.invocation.form.give_up(self.invocation, error)
