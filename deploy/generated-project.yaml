@@ -99,7 +99,7 @@ Resources:
       Timeout: 30
       Environment:
         Variables:
-          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the mapping's setting. Without it, one failure retries the batch.
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the mapping's setting. Without it, no message is processed.
           # Lets `inboxctl verify` send a test message, which never reaches your handler.
           LAMBDA_INBOX_PROBES: "on"
           LAMBDA_INBOX_FAILURE_LOG: "on" # Stores your handler's errors for 30 days, so that inboxctl can explain a failure.

@@ -1,7 +1,7 @@
 output "environment" {
   description = <<-TEXT
-    Environment variables for your function. They declare the mapping's ReportBatchItemFailures, without which one failed message
-    fails its whole batch. Every other SQS mapping of the function needs that flag too, or it loses its failed messages.
+    Environment variables for your function. They declare the mapping's ReportBatchItemFailures, without which the function
+    processes no SQS message. Every other SQS mapping of the function needs that flag too, or it loses its failed messages.
     On DynamoDB they name the key table. On Postgres they contain the connection settings and enable the failure log, and using
     them makes each apply run the migration before it deploys your function's new code.
   TEXT

@@ -218,9 +218,12 @@ class Verify(unittest.TestCase):
         self.deploy(LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES="off")
         self.verify(1)
         self.assert_is("failed", "mapping", saying="is not on.*set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on")
+        self.assert_is("passed", "commit", "response", "duplicate")
+        self.assert_is("not_checked", "queue", saying="would exit")
+        self.assert_the_queue_is_empty()
         self.functions.update_event_source_mapping(UUID=self.mapping, FunctionResponseTypes=[])
         self.verify(1)
-        self.assert_is("failed", "mapping", saying="fails its whole batch.*--function-response-types.*and then set")
+        self.assert_is("failed", "mapping", saying="processes no message.*--function-response-types.*and then set")
 
     def test_the_mapping_is_disabled(self):
         self.deploy()

@@ -98,14 +98,20 @@ test('four props are enough, and the name that is guessed is told', () => {
   assert.deepEqual(of(payments).Properties.Environment.Variables, { LAMBDA_INBOX_FAILURE_LOG: 'on', LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: 'on' });
 });
 
-test("the function keeps its own settings, and the flag is not declared if another queue's mapping lacks it", () => {
+test('the function keeps its own settings', () => {
   const stack = newStack();
   const payments = newFunction(stack, { environment: { LAMBDA_INBOX_FAILURE_LOG: 'off' } });
   const inbox = consume(stack, { function: payments });
-  payments.addEventSource(new sources.SqsEventSource(newQueue(stack)));
 
-  assert.deepEqual(synthesise(inbox).of(payments).Properties.Environment.Variables, { LAMBDA_INBOX_FAILURE_LOG: 'off' });
+  assert.equal(synthesise(inbox).of(payments).Properties.Environment.Variables.LAMBDA_INBOX_FAILURE_LOG, 'off');
 });
+
+/** Without an expected value, the construct must refuse the mapping in `Refunds`. */
+function assertDeclares(inbox, consumer, expected, label) {
+  const declared = () => synthesise(inbox).of(consumer).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES;
+  if (expected) assert.equal(declared(), expected, label);
+  else assert.throws(declared, /Refunds\S* lacks ReportBatchItemFailures and may invoke the function/, label);
+}
 
 test("a mapping without the flag counts wherever the app has it, unless it is another function's", () => {
   for (const [targetOf, expected] of [
@@ -119,11 +125,11 @@ test("a mapping without the flag counts wherever the app has it, unless it is an
     const payments = newFunction(stack, { functionName: 'payments' });
     const inbox = consume(stack, { function: payments });
     new lambda.EventSourceMapping(otherStack(stack, 'Refunds'), 'Mapping', { target: targetOf(payments), eventSourceArn: arn('sqs', 'refunds') });
-    assert.equal(synthesise(inbox).of(payments).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, expected, `${targetOf}`);
+    assertDeclares(inbox, payments, expected, `${targetOf}`);
   }
 });
 
-test('a mapping without the flag is recognized in any form, and named in a warning', () => {
+test('a mapping without the flag is recognized in any form, and named in the error', () => {
   const eventSourceArn = arn('sqs', 'refunds');
   const mapping = (stack, functionName, props) => new lambda.CfnEventSourceMapping(stack, 'Refunds', { functionName, eventSourceArn, ...props });
   const plain = (stack, properties) => new cdk.CfnResource(stack, 'Refunds', { type: MAPPING, properties: { EventSourceArn: eventSourceArn, ...properties } });
@@ -143,9 +149,7 @@ test('a mapping without the flag is recognized in any form, and named in a warni
     const payments = newFunction(stack);
     const inbox = consume(stack, { function: payments });
     add(stack, payments.functionName);
-    const { of, warnings } = synthesise(inbox);
-    assert.equal(of(payments).Properties.Environment.Variables.LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES, expected, `${add}`);
-    assert.equal(/Shop\/Refunds lacks ReportBatchItemFailures/.test(warnings), !expected, `${add}`);
+    assertDeclares(inbox, payments, expected, `${add}`);
   }
 });
 
@@ -153,7 +157,6 @@ test("the function's own variable is refused if one of its mappings lacks the fl
   for (const [value, targetOf, refused] of [
     ['on', (payments) => payments, true],
     ['True', (payments) => payments.addAlias('live'), true],
-    ['off', (payments) => payments, false],
     ['on', (payments) => newFunction(payments.stack), false],
     ['on', (payments) => lambda.Function.fromFunctionName(payments.stack, 'Imported', 'refunds'), false],
   ]) {
@@ -164,6 +167,12 @@ test("the function's own variable is refused if one of its mappings lacks the fl
     if (refused) assert.throws(() => synthesise(inbox), /Shop\/Refunds.* would delete that queue's failed messages/);
     else assert.doesNotMatch(synthesise(inbox).warnings, /lacks ReportBatchItemFailures/);
   }
+});
+
+test('a function that disables the variable is refused', () => {
+  const stack = newStack();
+  const inbox = consume(stack, { function: newFunction(stack, { environment: { LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: 'Off' } }) });
+  assert.throws(() => synthesise(inbox), /would process no message. Remove that variable/);
 });
 
 test('the function, the stream and the database may each be in another stack', () => {

@@ -108,7 +108,7 @@ def start_functions(template: Template) -> None:
         consumers.add(function)
         if ":sqs:" in mapping.get("EventSourceArn", "") and not mapping.get("FunctionResponseTypes"):
             say(
-                f"warning: Lambda ignores the responses of {function}, so a failed message retries its whole batch, or is deleted if "
+                f"warning: Lambda ignores the responses of {function}, so its inbox processes nothing, or loses failed messages if "
                 "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES is on. Add FunctionResponseTypes: [ReportBatchItemFailures]."
             )
     if not consumers:

@@ -41,7 +41,7 @@ const CODES = /** @type {const} */ ([
   'consumer-assumed', 'database-assumed', 'retention-assumed', 'shared-name', 'other-schema', 'other-database', 'time-ordered',
   'rights-not-granted', 'database-unreachable', 'no-way-out', 'no-alarm-topic', 'metrics-dropped', 'queue-not-watched', 'dead-letters-not-watched',
   'visibility-too-short', 'visibility-short', 'no-dead-letter-queue', 'few-receives', 'deleted-before-dead-letter', 'polls-throttled', 'not-checked',
-  'alarm-topic-closed', 'no-iam-login', 'whole-batch-retried',
+  'alarm-topic-closed', 'no-iam-login',
 ]);
 
 /** AWS advises so many receives, and so many of the function's timeouts as the visibility timeout. */

@@ -21,8 +21,8 @@ export type Destination = IQueue | (ITopic & { readonly masterKey?: IKey });
 export interface InboxConsumerProps {
   /**
    * Your Lambda function, in any language, or one of its aliases. The construct does not give it access to the database. It sets
-   * `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` and `LAMBDA_INBOX_FAILURE_LOG` to `on`, unless the function has them. It leaves out
-   * the first if another SQS mapping of the function lacks `ReportBatchItemFailures`. If the function is imported, set them yourself.
+   * `LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES` and `LAMBDA_INBOX_FAILURE_LOG` to `on`, unless the function has them. If the function
+   * is imported, set them yourself. Synthesis fails if another SQS mapping of the function lacks `ReportBatchItemFailures`.
    */
   readonly function: IFunction;
   /**

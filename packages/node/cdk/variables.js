@@ -73,12 +73,15 @@ function* batchItemFailures({ props }) {
   const consumer = unqualified(props.function);
   if (!resourceOf(consumer)) return yield { unknown: `whether the function has ${REPORTS_FAILURES}=on` };
   const value = variablesOf(consumer)[REPORTS_FAILURES];
+  if (/^(off|false|no|0)$/i.test(value ?? '')) {
+    return yield { error: `The function has ${REPORTS_FAILURES}=${value}, so it would process no message. Remove that variable.` };
+  }
   for (const mapping of mappingsWithoutTheFlag(props.function)) {
     if (!value) {
-      const warning =
-        `${mapping.node.path} lacks ReportBatchItemFailures and may invoke the function, so one failed message will retry its whole batch. ` +
+      const error =
+        `${mapping.node.path} lacks ReportBatchItemFailures and may invoke the function, which would then process no message. ` +
         `Set reportBatchItemFailures on that mapping. If it invokes another function, set ${REPORTS_FAILURES} to "on" for this one instead.`;
-      yield { code: 'whole-batch-retried', warning };
+      yield { error };
     } else if (/^(on|true|yes|1)$/i.test(value) && functionOf(mapping)) {
       const error =
         `${mapping.node.path} lacks ReportBatchItemFailures, but the function has ${REPORTS_FAILURES}=on, so Lambda would delete that ` +

@@ -147,7 +147,7 @@ impl Target {
         match (is_enabled, self.declares_partial_responses) {
             (true, Some(false)) => Err(Problem::failed(
                 format!(
-                    "ReportBatchItemFailures is enabled, but {variable} is not on, so one failed message fails its whole batch."
+                    "ReportBatchItemFailures is enabled, but {variable} is not on, so the function processes no message."
                 ),
                 format!("Once all of its SQS mappings have that setting, {declare}."),
             )),
@@ -156,7 +156,9 @@ impl Target {
                 self.queue_name()
             )),
             (false, Some(false)) => Err(Problem::failed(
-                "ReportBatchItemFailures is off, so one failed message fails its whole batch.",
+                format!(
+                    "ReportBatchItemFailures and {variable} are off, so the function processes no message."
+                ),
                 format!("{enable}   # and then {declare}"),
             )),
             (false, _) => Err(Problem::failed(
@@ -290,6 +292,11 @@ impl Target {
             return Err(Problem::failed(
                 "The mapping is disabled, so nothing reads the queue.",
                 fix,
+            ));
+        }
+        if self.declares_partial_responses == Some(false) {
+            return Err(Problem::not_checked(
+                "The function would exit on a probe from the queue. Fix the mapping check first.",
             ));
         }
         // `ListEventSourceMappings` omits encrypted filters, so a mapping with a KMS key may have

@@ -18,10 +18,10 @@ fn a_variable_without_the_flag_loses_messages() {
 }
 
 #[test]
-fn a_flag_without_the_variable_retries_whole_batches() {
+fn a_flag_without_the_variable_processes_nothing() {
     for template in [HEALTHY.replace(DECLARED, ""), declaring("false")] {
         let said = check(&template);
-        assert_eq!(said.found(), ["warning partial-responses-undeclared"]);
+        assert_eq!(said.found(), ["error partial-responses-undeclared"]);
         assert_has(&said.first("fix"), &[DECLARED]);
     }
     assert!(check(&declaring("true")).found().is_empty());
@@ -30,8 +30,11 @@ fn a_flag_without_the_variable_retries_whole_batches() {
 #[test]
 fn without_either_the_flag_must_be_set_first() {
     let said = check(&HEALTHY.replace(FLAG, "").replace(DECLARED, ""));
-    assert_eq!(said.found(), ["warning partial-responses-off"]);
-    assert_has(&said.first("why"), &["fails its whole batch"]);
+    assert_eq!(said.found(), ["error partial-responses-off"]);
+    assert_has(
+        &said.first("why"),
+        &["exits whenever it receives a message"],
+    );
     assert_has(
         &said.first("fix"),
         &[FLAG, "Then set LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES"],

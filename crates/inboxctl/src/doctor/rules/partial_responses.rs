@@ -6,8 +6,8 @@ use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::Mapping;
 use lambda_inbox_connect::table::REPORT_BATCH_ITEM_FAILURES as VARIABLE;
 
-const WHOLE_BATCH: &str = "One failed message fails its whole batch, so committed messages follow it \
-                           to the dead-letter queue, and other FIFO groups wait.";
+const NOTHING_RUNS: &str = "The function exits whenever it receives a message, so all messages end up in \
+                            the dead-letter queue.";
 
 /// Reports a mapping without `ReportBatchItemFailures`. Lambda then treats every response as a
 /// success, and the consequences depend on the function's code.
@@ -22,11 +22,8 @@ pub(super) fn off(mapping: &Mapping) -> Option<Finding> {
     let why = if function.has_inbox()
         && function.environment.declares_partial_responses() == Some(false)
     {
-        severity = Severity::Warning;
         fix += &format!("\n{comment} Then set {VARIABLE} to \"on\" in the function's environment.");
-        format!(
-            "{WHOLE_BATCH} Before version 0.2 of lambda-inbox, the failed message is lost instead."
-        )
+        NOTHING_RUNS.to_owned()
     } else if function.has_inbox() || function.returns_batch_item_failures == Some(true) {
         "The function returns a list of the messages that failed, but Lambda ignores the list and deletes them, so they are lost.".to_owned()
     } else {
@@ -62,12 +59,12 @@ pub(super) fn undeclared(mapping: &Mapping) -> Option<Finding> {
     let is_undeclared =
         function.has_inbox() && !function.environment.declares_partial_responses()?;
     (is_undeclared && mapping.reports_batch_item_failures?).then(|| Finding {
-        severity: Severity::Warning,
+        severity: Severity::Error,
         code: "partial-responses-undeclared",
         subject: mapping.subject(),
         location: function.declaration.locate("Environment"),
         seen: format!("The mapping has ReportBatchItemFailures, but {VARIABLE} is not on."),
-        why: format!("{WHOLE_BATCH} Set the variable once every SQS mapping of the function has that setting."),
+        why: format!("{NOTHING_RUNS} Set the variable once every SQS mapping of the function has that setting."),
         fix: function.variable_snippet(VARIABLE.name, "on"),
     })
 }
