@@ -249,6 +249,19 @@ class Verify(unittest.TestCase):
             self.assert_is("not_checked", "queue")
             self.assert_the_queue_is_empty()
 
+    def test_a_simulated_outage_finds_a_wrapper_that_swallows_errors(self):
+        for language, handler, status, cause in [
+            ("rust", "consumer", "passed", "reached Lambda"),
+            ("node", "middy", "passed", "reported the message as failed"),
+            ("node", "swallows_errors", "failed", "swallowed"),
+        ]:
+            with self.subTest(language=language, handler=handler):
+                self.deploy(language, handler)
+                # The function has no alarm, so that check fails.
+                self.verify(1, "--alarm")
+                self.assert_is(status, "outage", saying=cause)
+                self.assert_keys(2)
+
     def test_a_wrapper_must_pass_on_and_report_the_whole_batch_unless_its_size_is_one(self):
         for language, handler, cause in [
             ("python", "passes_on_one_record", "received only 1 of 10"),

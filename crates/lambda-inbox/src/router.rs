@@ -160,6 +160,9 @@ pub(crate) fn read_event(event: InboxEvent, partition_order: bool) -> Result<Req
 fn read_other_event(event: &Object<'_>, partition_order: bool) -> Result<Request, EventError> {
     let verify = |command| Ok(Request::Verify(command, sqs::decode_individually(event)?));
     match event.text("lambdaInbox").as_deref() {
+        Some("look-up") if event.text("simulate").as_deref() == Some("outage") => {
+            return verify(verify::Command::SimulateOutage);
+        }
         Some("look-up") => return verify(verify::Command::LookUp),
         Some("probe") => return verify(verify::Command::Probe),
         Some("parked") => {

@@ -28,7 +28,7 @@ async function route(engine, event) {
 
     // `inboxctl verify` sets this field when it invokes the function directly.
     const command = event.lambdaInbox;
-    if (command === 'look-up') return require('./verify/probe').lookUpProbe(engine, messages);
+    if (command === 'look-up') return require('./verify/probe').lookUpProbe(engine, event, messages);
     if (isStream) return require('./streams/consumer').processStreamBatch(engine, event, messages);
     if (command === 'probe') return require('./verify/probe').processProbe(engine, messages);
     return processSqsBatch(engine, messages);

@@ -86,7 +86,7 @@ class Batch {
     const { settings, log, ends } = this.invocation;
     warnAboutNilIds(messages, log);
     await this.findDuplicates(messages);
-    if (event.lambdaInbox === 'look-up') return require('../core/verify/response').verifyResponse(this.invocation, messages);
+    if (event.lambdaInbox === 'look-up') return require('../core/verify/response').lookUpResponse(this.invocation, event, messages);
     postpone(messages, log);
     await new Lanes(this.invocation, messages).run();
     const judged = report(this.invocation, messages);

@@ -29,5 +29,9 @@ def check_case(test, case, function, process, healthy, failing, **setup):
     if case["expected"] == "processes":
         test.assertEqual(answer, {"batchItemFailures": [{"itemIdentifier": failing["messageId"]}]}, case["name"])
         return 1
-    test.assertIn("batchItemFailures", answer, case["name"])
+    if case["expected"] == "simulates_outage":
+        test.assertIn("simulated this outage", answer.get("error", ""), case["name"])
+        test.assertNotIn("inbox.outages", function.logged())
+    else:
+        test.assertIn("batchItemFailures", answer, case["name"])
     return 0

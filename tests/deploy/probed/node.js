@@ -24,6 +24,8 @@ exports.drops_the_response = async (event, context) => {
   await exports.consumer(event, context);
 };
 
+exports.swallows_errors = (event, context) => exports.consumer(event, context).catch(() => ({ batchItemFailures: [] }));
+
 exports.short_prune = pruneHandler({ retention: '1d', sourceRetention: '1d' });
 
 exports.passes_on_one_record = (event, context) => exports.consumer({ ...event, Records: event.Records.slice(0, 1) }, context);

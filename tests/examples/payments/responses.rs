@@ -53,6 +53,10 @@ async fn no_message_runs_unless_lambda_reads_the_response() {
             ("responds", Invocation::Response(_)) => {
                 assert!(!bank.booked().await.contains_key(&id(1)), "{case}");
             }
+            ("simulates_outage", Invocation::FunctionError(error)) => {
+                assert!(error.contains("simulated this outage"), "{error}");
+                assert_booked_once(&mut bank, []).await;
+            }
             _ => panic!("{case}: {invocation:?}"),
         }
     }

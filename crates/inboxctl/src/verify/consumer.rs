@@ -167,6 +167,16 @@ impl Consumer {
         )
     }
 
+    /// Asks the inbox to fail as in an outage. Returns `None` if the function failed. The event is
+    /// a look-up with an extra field, so a release that does not know that field just answers.
+    pub(super) async fn simulate_outage(&self, record: Value) -> Result<Option<Response>, Problem> {
+        let event = json!({ "lambdaInbox": "look-up", "simulate": "outage", "Records": [record] });
+        match invoke_inbox(&self.arn, event, self.log_type.clone()).await {
+            Err(Problem::Failed { .. }) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
     /// Invokes the function with these records. `command` is `probe` to commit a probe's key, or
     /// `look-up` to only check whether it has committed.
     pub(super) async fn send(&self, command: &str, records: &[Value]) -> Result<Response, Problem> {

@@ -40,7 +40,7 @@ pub(crate) struct Verify {
     /// The queue, if the consumer reads several
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
-    /// Also fire a test alarm. This notifies whoever is on call
+    /// Also simulate an outage, which fails one invocation, and fire a test alarm. This notifies whoever is on call
     #[arg(long)]
     alarm: bool,
     /// Accept a known finding by its code, with a reason, so that it does not fail the verification
@@ -63,11 +63,12 @@ The command uses up to three Lambda functions:
 
 It supports SQS with Postgres or DynamoDB, but not Redis or handlers that manage their own transaction. It ignores DATABASE_URL. Each run adds two ignored messages and one duplicate to your metrics. One probe looks like a final delivery, so it triggers any wrapper that alerts on those. Metrics can take ten minutes, so that check fails only with --wait 10m or longer.
 
-No probe is sent if your code returns early or fails on an event without records, the mapping invokes a weighted alias, the queue has several mappings, or a deployment is in progress. None goes through the queue if the mapping is disabled or has filters, or the queue is in another account. A probe can still reach your code if you roll back while it is in the queue, if another application polls the queue, or if a wrapper reads messages before the inbox does. Its body is `lambda-inbox probe ID`, so a JSON handler rejects it, and you can delete it from the dead-letter queue.
+No probe is sent if your code returns early or fails on an event without records, the mapping invokes a weighted alias, the queue has several mappings, or a deployment is in progress. None goes through the queue if the mapping is disabled or has filters, the function lacks LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES=on, or the queue is in another account. A probe can still reach your code if you roll back while it is in the queue, if another application polls the queue, or if a wrapper reads messages before the inbox does. Its body is `lambda-inbox probe ID`, so a JSON handler rejects it, and you can delete it from the dead-letter queue.
 
 It cannot see:
 - your handler, your tables or your choice of key
-- a wrapper that swallows the inbox's error, treats probes differently, or drops records only from batches above 100
+- a wrapper that treats probes differently, or drops records only from batches above 100
+- without --alarm, a wrapper that swallows the inbox's error
 - a consumer name that changes with each cold start
 - another function with the same name that has been idle for seven days, or whose keys are in DynamoDB
 - whether the prune's schedule runs, a retention in its input, or that of the time-ordered table
@@ -95,10 +96,11 @@ Examples:
 Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 invalid arguments, 3 the probe, a queue or a named function could not be checked";
 
 /// The checks that exercise the function's inbox. Those that did not run are reported as skipped.
-const PROBE_CHECKS: [&str; 8] = [
+const PROBE_CHECKS: [&str; 9] = [
     "commit",
     "name",
     "response",
+    "outage",
     "inboxes",
     "redelivery",
     "batch",
@@ -197,6 +199,13 @@ impl Verify {
         let queued_probe = Probe::new(target, consumer);
         let mut can_send_to_queue = report.add("response", queued_probe.check_response().await);
         if can_send_to_queue {
+            let outage = match self.alarm {
+                true => queued_probe.check_outage().await,
+                false => Err(Problem::not_checked(
+                    "Add --alarm to check that no wrapper swallows the inbox's error in an outage.",
+                )),
+            };
+            report.add("outage", outage);
             inboxes::check(
                 report,
                 consumer,
@@ -297,11 +306,14 @@ impl Verify {
                  or if your code looks at the event before the inbox does. One probe looks like a message that fails on its last receive."
             )
         });
+        let outage_risk = (self.alarm && probe_risk.is_some()).then(|| {
+            format!("One invocation of {function} will fail on purpose, which can fire an alarm on its errors.")
+        });
         let prune = self
             .prune
             .iter()
             .map(|prune| format!("This will invoke {prune} for a dry run."));
-        let risks = Vec::from_iter(probe_risk.into_iter().chain(prune));
+        let risks = Vec::from_iter(probe_risk.into_iter().chain(outage_risk).chain(prune));
         match risks.is_empty() {
             true => Ok(()),
             false => report::confirm_risk(&risks.join("\n"), "Continue?", self.yes),

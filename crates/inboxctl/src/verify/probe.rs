@@ -117,10 +117,32 @@ impl<'a> Probe<'a> {
         let is_reported = self.is_listed_in(&response.failed_ids);
         response.into_answer()?;
         match is_reported {
-            true => Ok("Failed messages are reported to Lambda. Outages were not tested, so make sure that your code does not swallow the inbox's error.".to_owned()),
+            true => Ok("Failed messages are reported to Lambda.".to_owned()),
             false => Err(Problem::failed(
                 "The response does not list an uncommitted message as failed, so Lambda deletes failed messages.",
                 RETURN_RESPONSE_HINT,
+            )),
+        }
+    }
+
+    /// Checks that Lambda would keep the probe if the inbox failed in an outage. Call this only
+    /// after [`Self::check_response`] has passed, and before the probe commits.
+    pub(super) async fn check_outage(&self) -> CheckResult {
+        let Some(response) = self.consumer.simulate_outage(self.record()).await? else {
+            return Ok("The inbox's error in a simulated outage reached Lambda.".to_owned());
+        };
+        if response.records_received().is_some() {
+            return Err(Problem::not_checked(
+                "The inbox did not simulate an outage. That needs lambda-inbox 0.3, and the unchanged event.",
+            ));
+        }
+        match self.is_listed_in(&response.failed_ids) {
+            true => {
+                Ok("In a simulated outage, a wrapper reported the message as failed.".to_owned())
+            }
+            false => Err(Problem::failed(
+                "A wrapper swallowed the inbox's error in a simulated outage, so in a real one, Lambda deletes the unprocessed messages.",
+                "Rethrow or return every error of the inbox.",
             )),
         }
     }

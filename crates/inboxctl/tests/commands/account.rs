@@ -4,7 +4,7 @@ use crate::support::with_aws;
 use serde_json::{Value, json};
 use std::process::Command;
 use wiremock::matchers::{body_string_contains, path_regex};
-use wiremock::{Match, Mock, MockServer, ResponseTemplate};
+use wiremock::{Match, Mock, MockServer, Request, ResponseTemplate};
 
 const QUEUE: &str = "arn:aws:sqs:eu-west-1:111122223333:parcels";
 const DOCTOR: &str = "doctor ship --json";
@@ -332,10 +332,109 @@ async fn verify_names_a_denied_invoke_and_counts_each_check_once() {
         "Skipped because the function check failed or did not run",
         "(alarm-never-rings)",
         "(mismatches-skipped)",
-        "1 passed, 0 failed, 15 not checked.",
+        "1 passed, 0 failed, 16 not checked.",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
+}
+
+/// Responds like an inbox that does not know how to simulate an outage, as in release 0.2.
+fn inbox_response(event: &Value) -> ResponseTemplate {
+    let records = event["Records"].as_array().unwrap();
+    let is_probe = event["lambdaInbox"] == "probe";
+    let failures = records.iter().filter(|_| !is_probe);
+    let failures = failures.map(|record| json!({ "itemIdentifier": record["messageId"] }));
+    let outcome = if is_probe { "ignored" } else { "not_started" };
+    let answer = json!({"consumer": "ship", "engine": "postgres", "records": records.len(), "outcome": outcome});
+    good(&json!({ "batchItemFailures": Vec::from_iter(failures), "lambdaInbox": answer }))
+}
+
+/// Runs `verify` on a function that answers a simulated outage with `in_outage`. Returns each
+/// check's line by its name, and the number of simulated outages.
+async fn verify_with(
+    declared: &str,
+    options: &str,
+    in_outage: fn(&Value) -> ResponseTemplate,
+) -> (Value, usize) {
+    let aws = account(&[]).await;
+    let variables =
+        json!({"LAMBDA_INBOX_PROBES": "on", "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES": declared});
+    let function =
+        json!({"FunctionName": "ship", "Timeout": 10, "Environment": {"Variables": variables}});
+    answer(&aws, path_regex("configuration$"), 99, good(&function)).await;
+    let respond = move |request: &Request| {
+        let event: Value = request.body_json().unwrap();
+        match event["simulate"] == "outage" {
+            true => in_outage(&event),
+            false => inbox_response(&event),
+        }
+    };
+    let invocations = Mock::given(path_regex("invocations$")).respond_with(respond);
+    invocations.with_priority(1).mount(&aws).await;
+
+    let command = format!("verify ship --yes --json --wait 0s{options}");
+    let report = with_aws(&aws, None, &command).json_whatever_the_code();
+    let checks = report["checks"].as_array().unwrap().iter();
+    let checks = checks.map(|line| (line["check"].as_str().unwrap(), line.clone()));
+    let requests = aws.received_requests().await.unwrap();
+    let is_outage =
+        |request: &&Request| String::from_utf8_lossy(&request.body).contains("simulate");
+    (checks.collect(), requests.iter().filter(is_outage).count())
+}
+
+#[tokio::test]
+async fn verify_fails_only_if_lambda_would_delete_a_message_in_an_outage() {
+    type Wrapper = fn(&Value) -> ResponseTemplate;
+    let rethrows: Wrapper = |_| {
+        good(&json!({ "errorMessage": "no database" }))
+            .insert_header("X-Amz-Function-Error", "Unhandled")
+    };
+    let reports: Wrapper = |event| {
+        let id = &event["Records"][0]["messageId"];
+        good(&json!({ "batchItemFailures": [{ "itemIdentifier": id }] }))
+    };
+    let cases: [(Wrapper, &str, &str); 6] = [
+        (rethrows, "passed", "reached Lambda"),
+        (reports, "passed", "reported the message as failed"),
+        (|_| good(&Value::Null), "failed", "swallowed"),
+        (
+            |_| good(&json!({ "batchItemFailures": [] })),
+            "failed",
+            "swallowed",
+        ),
+        (inbox_response, "not_checked", "needs lambda-inbox 0.3"),
+        (
+            |_| error(403, "AccessDeniedException"),
+            "not_checked",
+            "denied",
+        ),
+    ];
+    for (wrapper, status, text) in cases {
+        let (checks, outages) = verify_with("on", " --alarm", wrapper).await;
+        let line = &checks["outage"];
+        assert_eq!(
+            (line["status"].as_str(), outages),
+            (Some(status), 1),
+            "{checks}"
+        );
+        assert!(line["seen"].as_str().unwrap().contains(text), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn verify_simulates_no_outage_without_the_alarm_option() {
+    let (checks, outages) = verify_with("on", "", inbox_response).await;
+    assert_eq!(outages, 0);
+    let seen = checks["outage"]["seen"].as_str().unwrap();
+    assert!(seen.contains("Add --alarm"), "{checks}");
+}
+
+#[tokio::test]
+async fn verify_queues_no_probe_for_a_function_that_would_exit_on_it() {
+    let (checks, _) = verify_with("off", "", inbox_response).await;
+    assert_eq!(checks["commit"]["status"], "passed", "{checks}");
+    let seen = checks["queue"]["seen"].as_str().unwrap();
+    assert!(seen.contains("would exit"), "{checks}");
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ pub(crate) use self::probe::{PROBE_ATTRIBUTE, recognize_probe};
 
 use crate::batch::{Batch, Engine, partial_batch_response};
 use crate::deadline::Deadline;
-use crate::error::InboxError;
+use crate::error::{InboxError, Outage};
 use crate::outcome::{Outcome, Verdict};
 use crate::record::{Record, assign_keys};
 use crate::service::process_records;
@@ -21,6 +21,8 @@ use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
+const SIMULATED_OUTAGE: &str = "inboxctl verify simulated this outage, and nothing is wrong";
+
 /// What a direct invocation asks the function to do with the probe.
 #[derive(Clone, Copy)]
 pub(crate) enum Command {
@@ -28,6 +30,8 @@ pub(crate) enum Command {
     LookUp,
     /// Process it as if SQS had delivered it.
     Probe,
+    /// Fail as in an outage, which shows whether a wrapper hides that error from Lambda.
+    SimulateOutage,
 }
 
 /// Handles a direct invocation. If the event contains no probe, the response only identifies the
@@ -41,17 +45,22 @@ pub(crate) async fn respond(
 ) -> Result<SqsBatchResponse, InboxError> {
     engine.check_supported(&records, settings)?;
     assign_keys(&mut records, settings, &deadline).await;
-    let batch = match command {
-        Command::Probe => process_records(engine, settings, records, &deadline).await,
+    let (batch, warnings) = match command {
+        Command::Probe => {
+            let batch = process_records(engine, settings, records, &deadline).await;
+            let warnings = deployment_warnings(engine, &batch).await;
+            (batch, warnings)
+        }
         Command::LookUp => {
             let batch = Batch::new(Arc::clone(settings), deadline, records, true);
             look_up_probe(engine, &batch).await?;
-            batch
+            (batch, None)
         }
-    };
-    let warnings = match command {
-        Command::Probe => deployment_warnings(engine, &batch).await,
-        Command::LookUp => None,
+        Command::SimulateOutage => {
+            let consumer = settings.consumer.clone();
+            let source = Outage(SIMULATED_OUTAGE.to_owned());
+            return Err(InboxError::Outage { consumer, source });
+        }
     };
     Ok(response_with_result(
         &batch,

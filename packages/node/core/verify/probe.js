@@ -6,7 +6,7 @@
 const { warningsNow } = require('../postgres/checks');
 const { findDuplicates } = require('../postgres/look-up');
 const { processMessages } = require('../service');
-const { verifyResponse } = require('./response');
+const { lookUpResponse, verifyResponse } = require('./response');
 
 /** @import { Response } from '../../index.js' */
 /** @import { Engine } from '../postgres/engine.js' */
@@ -14,11 +14,11 @@ const { verifyResponse } = require('./response');
 
 /**
  * Reports whether the probe's key has committed, without processing the probe.
- * @type {(engine: Engine, messages: Message[]) => Promise<Response>}
+ * @type {(engine: Engine, event: object, messages: Message[]) => Promise<Response>}
  */
-async function lookUpProbe({ invocation }, messages) {
+async function lookUpProbe({ invocation }, event, messages) {
   await findDuplicates(invocation, messages);
-  return verifyResponse(invocation, messages);
+  return lookUpResponse(invocation, event, messages);
 }
 
 /**

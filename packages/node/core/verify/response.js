@@ -21,4 +21,15 @@ function verifyResponse({ consumer, form }, messages, warnings) {
   return Object.assign(partialBatchResponse(judged), answer);
 }
 
-module.exports = { verifyResponse };
+/**
+ * The response to a look-up. On request it throws as in an outage, which shows whether a wrapper hides that error from Lambda.
+ * @param {import('../batch/invocation.js').Invocation} invocation
+ * @param {{ simulate?: unknown }} event
+ * @param {import('../record/messages.js').Message[]} messages
+ */
+function lookUpResponse(invocation, event, messages) {
+  if (event.simulate !== 'outage') return verifyResponse(invocation, messages);
+  throw new Error(`consumer ${invocation.consumer} cannot use its database: inboxctl verify simulated this outage, and nothing is wrong`);
+}
+
+module.exports = { lookUpResponse, verifyResponse };

@@ -33,7 +33,7 @@ async def route(engine: PostgresEngine, event: object) -> dict[str, Any]:
         if command == "look-up":
             from .verify.probe import look_up_probe
 
-            return await look_up_probe(engine, messages)
+            return await look_up_probe(engine, event, messages)
         if is_stream:
             from .streams.consumer import process_stream_batch
 

@@ -10,13 +10,13 @@ from ..postgres.engine import PostgresEngine
 from ..postgres.look_up import find_duplicates
 from ..record.messages import Message
 from ..service import process_messages
-from .response import verify_response
+from .response import look_up_response, verify_response
 
 
-async def look_up_probe(engine: PostgresEngine, messages: list[Message]) -> dict[str, Any]:
+async def look_up_probe(engine: PostgresEngine, event: object, messages: list[Message]) -> dict[str, Any]:
     """Reports whether the probe's key has committed, without processing the probe."""
     await find_duplicates(engine.invocation, messages)
-    return verify_response(engine.invocation, messages)
+    return look_up_response(engine.invocation, event, messages)
 
 
 async def process_probe(engine: PostgresEngine, messages: list[Message]) -> dict[str, Any]:
