@@ -40,11 +40,19 @@ pub enum BoundaryViolation {
     /// dropped transaction counts as a violation because its usual cause is a forgotten `commit()`.
     #[error(
         "the handler left a nested transaction open: call commit().await or rollback().await on \
-         every code path, including early returns. An unreleased PgAdvisoryLockGuard or an \
-         unfinished COPY also causes this error: call release_now().await on the guard, and \
+         every code path, including early returns. A PgAdvisoryLockGuard or an unfinished COPY \
+         also causes this error: replace the guard with SELECT pg_advisory_xact_lock(..), and call \
          finish().await or abort().await on the COPY"
     )]
     OpenNested,
+    /// The handler released a session advisory lock while its changes were not committed yet.
+    #[error(
+        "the handler released an advisory lock before the inbox committed, so the lock's next \
+         holder could overwrite its changes; use SELECT pg_advisory_xact_lock(..), which needs no \
+         unlock, instead of PgAdvisoryLock or pg_advisory_unlock. For sqlx's Migrator, call \
+         set_locking(false)"
+    )]
+    EarlyUnlock,
 }
 
 lambda_inbox_connect::debug_is_text!(BoundaryViolation);

@@ -27,6 +27,7 @@
 
 mod begin;
 mod bulk;
+mod early_unlock;
 mod failure;
 mod legacy;
 mod nested;

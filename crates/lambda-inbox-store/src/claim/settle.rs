@@ -25,6 +25,7 @@
 //! handler's own COMMIT included all of its work.
 
 use super::begin::{CLEAN_UP_SQL, Limits, Transaction, begin_after_clean_up_sql};
+use super::early_unlock::EARLY_UNLOCK;
 use super::{BoundaryViolation, Claim, ClaimOrConnection, ClaimResult, Failure, claim_arguments};
 use crate::connection::depth::Depth;
 use crate::connection::{Connection, QueryProgress};
@@ -68,8 +69,7 @@ pub enum Settled {
     Unflushed(CarriedOver),
     /// The COMMIT, the proof or a nested `begin()` failed on the server, and nothing is stored.
     Refused(Box<Failure>),
-    /// The handler ignored an SQL error, ended the transaction, or left a nested transaction open.
-    /// The claim's transaction has stored nothing.
+    /// The handler misused the claim's transaction, which has stored nothing.
     Violated(BoundaryViolation),
     /// The response to the COMMIT did not arrive. Either both key and effect are stored or neither
     /// is, and claiming the message again shows which.
@@ -135,6 +135,9 @@ impl Claim {
             let Ok(QueryProgress { completed, result }) = timeout_at(until, query).await else {
                 return Settled::Unknown(StoreError::no_response(Stage::Settle));
             };
+            if completed > 0 {
+                self.connection.mark_statements_checked();
+            }
             match (completed, result) {
                 (PROOF_AND_COMMIT.., result) => match next {
                     Some((next, _)) => carry_over(self.connection, next, result).await,
@@ -147,6 +150,10 @@ impl Claim {
                 // during the COMMIT, when one statement has already completed.
                 (0, Err(error)) if sqlstate(&error).as_deref() == Some(DIVISION_BY_ZERO) => {
                     self.close_after_violation(BoundaryViolation::EndedTransaction, until)
+                        .await
+                }
+                (0, Err(error)) if sqlstate(&error).as_deref() == Some(EARLY_UNLOCK) => {
+                    self.close_after_violation(BoundaryViolation::EarlyUnlock, until)
                         .await
                 }
                 (_, Err(error)) => self.handle_commit_error(error, until).await,
@@ -179,14 +186,16 @@ impl Claim {
     fn proof(&self) -> String {
         let id = self.transaction_id.0;
         let token = self.commit_token();
-        let proof = format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{token}\"");
+        let check = self.connection.early_unlock_check_sql();
+        let proof =
+            format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{token}\"{check}");
         match self.connection.shared.isolation.allows_late_locks {
             true => proof,
             false => format!("{proof} /*check locks {id}*/"),
         }
     }
 
-    /// Handles an error from the proof or the COMMIT, except for the proof's division by zero.
+    /// Handles an error from the proof or the COMMIT, except for those that the proof raises itself.
     async fn handle_commit_error(self, error: sqlx::Error, until: Instant) -> Settled {
         if sqlstate(&error).as_deref() == Some(IN_FAILED_SQL_TRANSACTION) {
             return self

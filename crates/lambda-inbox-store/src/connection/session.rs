@@ -25,6 +25,8 @@ pub(crate) struct Session {
     pub(crate) has_citus: Option<bool>,
     /// The names of the inbox's statements that are prepared in this session.
     pub(crate) prepared_names: Vec<&'static str>,
+    /// The size of sqlx's statement cache when it was last checked for an early advisory unlock.
+    pub(crate) checked_cache_size: usize,
     /// When the connection was last used. This is wall-clock time, which keeps running while the
     /// execution environment is frozen.
     pub(crate) idle_since: SystemTime,

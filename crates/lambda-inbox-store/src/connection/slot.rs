@@ -87,6 +87,7 @@ impl Slot {
             has_statement_settings: false,
             has_citus: None,
             prepared_names: Vec::new(),
+            checked_cache_size: 0,
             idle_since: SystemTime::now(),
             opened_at: Instant::now(),
         };

@@ -74,8 +74,14 @@ use std::future::Future;
 ///   those writes. [`nested`](crate::nested()) is safe to cancel.
 /// - End a transaction from `connection.begin()` with `commit()` or `rollback()`. If you drop it
 ///   and run another statement, its work is rolled back silently.
-/// - End a COPY with `finish()` or `abort()`, and a `PgAdvisoryLockGuard` with `release_now()`.
-///   Dropping either counts as leaving a nested transaction open.
+/// - End a COPY with `finish()` or `abort()`. Dropping it counts as leaving a nested transaction
+///   open.
+/// - **Take advisory locks with `pg_advisory_xact_lock`.** `PgAdvisoryLock` and
+///   `pg_advisory_unlock` release the lock before the inbox commits, so its next holder could
+///   overwrite your changes, and the message fails. The inbox finds the unlock among sqlx's
+///   prepared statements. It therefore misses one behind a pooler, in an SQL function, or in an
+///   unprepared statement such as `raw_sql`, and can miss one if you have lowered the capacity of
+///   the statement cache, or if you drop a guard and then run another statement.
 /// - A client-side timeout, such as `tokio::time::timeout`, does not stop a running statement, and
 ///   the next statement waits for it. Use `SET LOCAL statement_timeout = '2s'` instead.
 /// - A statement fails if it waits too long for a lock. Set `lock_timeout` for the role or with

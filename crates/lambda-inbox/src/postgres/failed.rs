@@ -104,18 +104,24 @@ fn type_lookup_failure(fault: &Fault<BulkError>) -> Option<String> {
     }
 }
 
-/// Classifies an attempt in which the handler returned `Ok` although it had ended or aborted its
+/// Classifies an attempt in which the handler returned `Ok` although it had misused its
 /// transaction.
 ///
-/// The handler may have swallowed an SQL error that was caused by session state from an earlier
-/// handler. If the session was reused, the attempt can therefore be retried on a new connection.
+/// An earlier handler may have left the session state that caused a swallowed SQL error, or the
+/// prepared statement that releases a lock. If the session was reused, the attempt can therefore be
+/// retried on a new connection.
 pub(super) fn boundary_violation(
     batch: &Batch,
     violation: BoundaryViolation,
     is_reused_session: bool,
 ) -> AttemptError {
     let verdict = verdicts::boundary_violation(&violation.to_string(), &batch.settings.consumer);
-    if is_reused_session && violation == BoundaryViolation::SwallowedError {
+    if is_reused_session
+        && matches!(
+            violation,
+            BoundaryViolation::SwallowedError | BoundaryViolation::EarlyUnlock
+        )
+    {
         AttemptError::DirtySession(verdict)
     } else {
         AttemptError::Failed(verdict)

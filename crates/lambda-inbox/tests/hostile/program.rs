@@ -170,20 +170,16 @@ impl Step {
 
     fn expected(&self) -> Expected {
         match self {
-            Self::Effect
-            | Self::Publish { .. }
-            | Self::Guard { released: true }
-            | Self::FirstRow
-            | Self::CutOff { .. } => Expected::Once,
+            Self::Effect | Self::Publish { .. } | Self::FirstRow | Self::CutOff { .. } => {
+                Expected::Once
+            }
             Self::Sql(act, _) => act.expected,
             // The inbox runs these again, but only if it hears of the error.
             Self::ReadAllColumns(Errors::Swallowed) | Self::Conflict(Errors::Swallowed) => {
                 Expected::OnceOrDead
             }
             Self::ReadAllColumns(_) | Self::Conflict(_) => Expected::Once,
-            Self::Guard { released: false } | Self::Copy | Self::Panic | Self::Sleep => {
-                Expected::OnceOrDead
-            }
+            Self::Guard { .. } | Self::Copy | Self::Panic | Self::Sleep => Expected::OnceOrDead,
             Self::Nested {
                 steps,
                 end,

@@ -2,11 +2,8 @@
 //! nothing.
 
 use crate::support::{Act, After, MINUTE, World, many, one, store_id, swallow};
-use lambda_inbox::sqlx::postgres::PgAdvisoryLock;
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{Handler, HandlerError, Message};
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -303,35 +300,6 @@ async fn what_a_handler_leaves_in_its_session_reaches_neither_the_next_message_n
                      WHERE locktype = 'advisory' AND datname = current_database()";
         assert_eq!(world.count(locks).await, 0, "{name}");
     }
-}
-
-#[tokio::test]
-async fn a_dropped_guard_of_an_advisory_lock_is_named_with_its_remedy() {
-    type Done<'a> = Pin<Box<dyn Future<Output = Result<(), HandlerError>> + Send + 'a>>;
-    fn lock(connection: &mut PgConnection) -> Done<'_> {
-        Box::pin(async move {
-            let _guard = PgAdvisoryLock::new("shop").acquire(connection).await?;
-            Ok(())
-        })
-    }
-    fn release(connection: &mut PgConnection) -> Done<'_> {
-        Box::pin(async move {
-            let guard = PgAdvisoryLock::new("shop").acquire(connection).await?;
-            guard.release_now().await?;
-            Ok(())
-        })
-    }
-    let world = World::new().await;
-    let service = world.inbox().build().unwrap().text_handler(After(lock));
-    let answer = world.deliver(&service, MINUTE, one("m-1")).await;
-    assert_eq!(answer, Ok(vec!["m-1".to_owned()]));
-    let reason = world.reports().remove(0).reason.unwrap();
-    assert!(reason.contains("release_now().await"), "{reason}");
-    assert!(reason.contains("rollback().await"), "{reason}");
-
-    let service = world.inbox().build().unwrap().text_handler(After(release));
-    let answer = world.deliver(&service, MINUTE, one("m-1")).await;
-    assert_eq!(answer, Ok(vec![]), "{:?}", world.reports());
 }
 
 /// Else its rows would get the number of another customer's.

@@ -4,6 +4,7 @@ mod batch;
 mod concurrent_deliveries;
 mod connection_misuse;
 mod deadline;
+mod early_unlock;
 mod fifo;
 mod handler_api;
 mod isolation;
