@@ -5,7 +5,7 @@ const FRONT_PAGE: &str = include_str!("../../src/lib.md");
 #[test]
 fn the_table_lists_every_cargo_feature() {
     let (_, rest) = include_str!("../../Cargo.toml")
-        .split_once("default = []")
+        .split_once(r#"default = ["emf"]"#)
         .unwrap();
     let (features, _) = rest.split_once("[dependencies]").unwrap();
     for (name, _) in features.lines().filter_map(|line| line.split_once(" = [")) {

@@ -198,7 +198,7 @@ function series(name, { bars, activity, metrics: all }) {
   const own = (what) => (activity instanceof Error || !Object.hasOwn(activity[what], name) ? undefined : activity[what][name]);
   const hasCounts = !(activity instanceof Error);
   const booked = higher(added([own('booked'), own('booked_by_time')]), metrics?.booked, bars);
-  const noCounts = metrics ? 'CloudWatch has no counts for this period. A Rust function needs the emf feature to write them.' : 'CloudWatch has not responded.';
+  const noCounts = metrics ? 'CloudWatch has no counts for this period.' : 'CloudWatch has not responded.';
   const noFunction = setup.with_function.includes(name) ? noCounts : `CloudWatch counts them: start the page with --consumer-function ${name}=FUNCTION.`;
   /** @type {(Series | Missing)[]} */
   const rows = [];
