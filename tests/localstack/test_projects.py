@@ -80,7 +80,7 @@ class Generated(Case):
             NO_PARTIAL_RESPONSES,
             WRONG_CONSUMER,
             ("src/main.rs", '.key(JsonPointer::new("/id"))', "", SECOND_ROW),
-            ("src/main.rs", "&mut *tx", other_connection, ROW_OF_A_FAILURE),
+            ("src/main.rs", "&mut *tx", other_connection, r'left: String\("dead-lettered"\)'),
         )
 
     def test_typescript_on_a_fifo_queue_installs_the_tool_from_its_wheel(self):

@@ -4,8 +4,12 @@
 //! sqlx emits a `tracing` event for each statement, and [`Connector`](crate::Connector) disables
 //! those events on the inbox's own connections. An event within a handler therefore always comes
 //! from another connection.
+//!
+//! sqlx emits the event after the write, which has usually committed by then. Failing the message
+//! would repeat the write with each delivery, so the inbox lets that message commit, and stops
+//! calling the handler instead.
 
-use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::STATIC_MAX_LEVEL;
@@ -15,8 +19,11 @@ use tracing_subscriber::filter::dynamic_filter_fn;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::{EnvFilter, Layer};
 
-/// The `tracing` target of the warning about a write on another connection.
-pub const WARNING_TARGET: &str = "lambda_inbox::other_connections";
+/// Describes a write on another connection, and its remedies.
+pub const WRITE_ERROR: &str = "the handler has written through a connection other than tx, such as \
+     one from a pool, and that write HAPPENS AGAIN with each retry, so this process no longer runs \
+     the handler: write through tx, or if the write may be repeated, wrap it in \
+     lambda_inbox::outside";
 
 /// The target of sqlx's events.
 const SQLX_TARGET: &str = "sqlx::query";
@@ -24,23 +31,49 @@ const SQLX_TARGET: &str = "sqlx::query";
 const WRITE_COMMANDS: [&str; 5] = ["INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"];
 
 tokio::task_local! {
-    /// The SQL command of the current handler's first write on another connection.
-    static FIRST_WRITE: Cell<Option<&'static str>>;
+    /// The flag of the running handler, or `None` within [`outside`].
+    static HANDLER: Option<Arc<AtomicBool>>;
+    /// The flag of the test kit's invocation.
+    static TEST: Arc<AtomicBool>;
 }
 
-/// Runs a handler and watches for writes on other connections. If there were any, calls `on_write`
-/// afterwards with the first one's SQL command, such as `INSERT`. Writes are only detected if the
-/// subscriber has the [`layer`] or comes from [`with_filter`].
-pub async fn watch<T>(handler: impl Future<Output = T>, on_write: impl FnOnce(&'static str)) -> T {
+/// Runs a handler, and sets `has_written` as soon as it writes on another connection. Writes are
+/// only detected if the subscriber has the [`layer`] or comes from [`with_filter`].
+pub async fn watch<T>(handler: impl Future<Output = T>, has_written: &Arc<AtomicBool>) -> T {
     warn_if_statements_are_hidden();
-    let watched = async {
-        let output = handler.await;
-        if let Some(command) = FIRST_WRITE.with(Cell::get) {
-            on_write(command);
-        }
-        output
-    };
-    FIRST_WRITE.scope(Cell::new(None), watched).await
+    HANDLER.scope(Some(Arc::clone(has_written)), handler).await
+}
+
+/// Runs a test's invocation, and also returns whether a handler wrote on another connection.
+pub async fn watch_test<T>(invocation: impl Future<Output = T>) -> (T, bool) {
+    let has_written = Arc::<AtomicBool>::default();
+    let output = TEST.scope(Arc::clone(&has_written), invocation).await;
+    (output, has_written.load(Relaxed))
+}
+
+/// Returns whether the caller is in a handler, and not within [`outside`].
+pub fn is_watched() -> bool {
+    HANDLER.try_with(Option::is_some).unwrap_or(false)
+}
+
+/// Lets `work` write through a connection other than the handler's, for example to keep a record of
+/// a failed attempt. **These writes survive a rollback, and are repeated with each retry.**
+///
+/// ```
+/// use lambda_inbox::{outside, sqlx};
+///
+/// async fn note_attempt(pool: &sqlx::PgPool, order: i64) -> sqlx::Result<()> {
+///     let insert = sqlx::query("INSERT INTO attempt (order_id) VALUES ($1)").bind(order);
+///     outside(insert.execute(pool)).await?;
+///     Ok(())
+/// }
+/// ```
+///
+/// Without `outside`, such a write stops the handler: its message may still commit, but the process
+/// fails all later messages. The other connection cannot see the message's writes, and blocks if it
+/// updates a row that the message has changed. Outside of a handler, this only awaits `work`.
+pub async fn outside<T>(work: impl Future<Output = T>) -> T {
+    HANDLER.scope(None, work).await
 }
 
 /// Adds `filter` and write detection to `subscriber`, which must accept all levels and have no
@@ -96,7 +129,7 @@ fn warn_if_statements_are_hidden() {
     if needs_check && is_debug_compiled_in && !tracing::enabled!(target: SQLX_TARGET, Level::DEBUG)
     {
         tracing::warn!(
-            target: WARNING_TARGET,
+            target: "lambda_inbox::other_connections",
             "another filter hides sqlx's statements from second_pool_layer, so writes through a \
              pool are not detected: add the layer to tracing_subscriber::registry(), and pass \
              your filter only to the layer"
@@ -119,42 +152,47 @@ impl<S: Subscriber> Layer<S> for WriteDetector {
             return true;
         }
         // Outside of a handler, the task-local is not set and there is nothing to record.
-        let _ = FIRST_WRITE.try_with(|first| event.record(&mut WriteVisitor(first)));
+        let _ = HANDLER.try_with(|flag| {
+            flag.as_ref()
+                .map(|flag| event.record(&mut WriteVisitor(flag)))
+        });
         self.filter.enabled(event.metadata(), context)
     }
 }
 
-/// A visitor that stores the command of the first write in the cell.
-struct WriteVisitor<'a>(&'a Cell<Option<&'static str>>);
+/// A visitor that sets the handler's flag, and the test's, if the statement is a write.
+struct WriteVisitor<'a>(&'a AtomicBool);
 
 impl Visit for WriteVisitor<'_> {
     /// Checks the fields that contain SQL. sqlx puts a statement's first four words into `summary`,
     /// and the whole of a longer statement into `db.statement`.
     fn record_str(&mut self, field: &Field, sql: &str) {
-        if matches!(field.name(), "summary" | "db.statement") && self.0.get().is_none() {
-            self.0.set(write_command(sql));
+        if matches!(field.name(), "summary" | "db.statement") && is_write(sql) {
+            self.0.store(true, Relaxed);
+            let _ = TEST.try_with(|flag| flag.store(true, Relaxed));
         }
     }
 
     fn record_debug(&mut self, _: &Field, _: &dyn std::fmt::Debug) {}
 }
 
-/// Returns the SQL command, such as `INSERT`, if the statement or one of its CTEs modifies data.
-fn write_command(sql: &str) -> Option<&'static str> {
+/// Returns whether the statement or one of its CTEs modifies data.
+fn is_write(sql: &str) -> bool {
+    // Remove line comments and strings, whose words are not commands.
     let lines: Vec<_> = sql
         .lines()
-        .filter(|line| !line.trim_start().starts_with("--"))
+        .filter_map(|line| line.split("--").next())
         .collect();
-    let sql = lines.join(" ");
-    let first_word = |text: &str| text.split_whitespace().next().map(str::to_ascii_uppercase);
-    let leading_write = |text: &str| {
-        let word = first_word(text)?;
-        WRITE_COMMANDS.into_iter().find(|command| *command == word)
+    let sql: String = lines.join(" ").split('\'').step_by(2).collect();
+    let starts_with = |text: &str, commands: &[&str]| {
+        let word = text.split_whitespace().next().unwrap_or_default();
+        commands
+            .iter()
+            .any(|command| command.eq_ignore_ascii_case(word))
     };
-    match first_word(&sql)?.as_str() {
-        "WITH" => sql.split(['(', ')']).find_map(leading_write),
-        _ => leading_write(&sql),
-    }
+    let starts_with_write = |text: &str| starts_with(text, &WRITE_COMMANDS);
+    starts_with_write(&sql)
+        || (starts_with(&sql, &["WITH"]) && sql.split(['(', ')']).any(starts_with_write))
 }
 
 #[cfg(test)]
@@ -164,23 +202,28 @@ mod tests {
     #[test]
     fn only_a_command_that_writes_counts() {
         for (sql, expected) in [
-            (
-                "\n  -- Restocks.\r\n  update stock SET n = 1",
-                Some("UPDATE"),
-            ),
+            ("\n  -- Restocks.\r\n  update stock SET n = 1", true),
             (
                 "WITH gone AS (DELETE FROM cart RETURNING id) TABLE gone",
-                Some("DELETE"),
+                true,
+            ),
+            ("WITH one AS (SELECT 'a') INSERT INTO sale TABLE one", true),
+            (
+                "WITH one AS (SELECT FROM stock FOR UPDATE) TABLE one",
+                false,
             ),
             (
-                "WITH one AS (SELECT 1) INSERT INTO sale TABLE one",
-                Some("INSERT"),
+                "WITH one AS (SELECT 'Lamp (update pending)') TABLE one",
+                false,
             ),
-            ("WITH one AS (SELECT FROM stock FOR UPDATE) TABLE one", None),
-            ("SELECT updated FROM stock", None),
-            ("", None),
+            (
+                "WITH one AS (SELECT 1) -- (Delete this later.)\nTABLE one",
+                false,
+            ),
+            ("SELECT updated FROM stock", false),
+            ("", false),
         ] {
-            assert_eq!(write_command(sql), expected, "{sql}");
+            assert_eq!(is_write(sql), expected, "{sql}");
         }
     }
 }

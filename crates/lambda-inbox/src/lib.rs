@@ -65,6 +65,7 @@ pub use host::run;
 pub use inbox::reading::Reading;
 pub use inbox::{BuildError, EnvError, Inbox, InboxBuilder};
 pub use lambda_inbox_connect::Connector;
+pub use lambda_inbox_connect::other_connections::outside;
 pub use lambda_inbox_store::{Consumer, IsolationLevel, StatementError};
 pub use once::{CallError, Once, OnceError, OnceJson, once, once_json};
 pub use outcome::{Outcome, Report};

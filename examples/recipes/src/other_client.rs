@@ -29,7 +29,7 @@
 //! - The session is not reset between messages, so use `SET LOCAL`. A write after the handler's own
 //!   COMMIT or ROLLBACK is repeated on every retry.
 //! - It has no immediate retry after a deadlock, and no backoff, envelopes, metrics, failure log or
-//!   warning about a second pool. `inboxctl verify` cannot send it a probe.
+//!   detection of a second pool. `inboxctl verify` cannot send it a probe.
 
 use aws_lambda_events::sqs::{SqsBatchResponse, SqsEvent, SqsMessage};
 use lambda_runtime::{Context, Error, LambdaEvent, service_fn};

@@ -19,7 +19,7 @@ pub fn select_tls_provider() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-/// Installs the application's subscriber, with the warning about writes through a pool.
+/// Installs the application's subscriber, with the detection of writes through a pool.
 pub fn install_subscriber() {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into());
     tracing_subscriber::registry()

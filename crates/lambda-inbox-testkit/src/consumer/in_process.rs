@@ -19,8 +19,6 @@ use tracing::instrument::WithSubscriber;
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::NoSubscriber;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::TestWriter;
-use tracing_subscriber::fmt::writer::MakeWriterExt;
 use uuid::Uuid;
 
 use super::{Consumer, Invocation};
@@ -28,13 +26,6 @@ use crate::event::function_arn;
 
 /// Omits the inbox's spans, whose fields would precede each of the handler's log lines.
 const DEFAULT_LOG_FILTER: &str = "info,lambda_inbox::batch::span=off";
-
-/// The targets of the warnings that are printed even if the test passes: those about a second pool,
-/// and about an isolation level that is weaker than the database's default.
-const ALWAYS_PRINTED: [&str; 2] = [
-    other_connections::WARNING_TARGET,
-    "lambda_inbox_store::connection::isolation",
-];
 
 /// A [`Consumer`] that runs a service for `LambdaEvent<E>` in the test's own process.
 ///
@@ -46,14 +37,13 @@ const ALWAYS_PRINTED: [&str; 2] = [
 /// filter, and defaults to `info` without the inbox's spans. If the test has installed its own
 /// `tracing` subscriber, that subscriber receives the log instead, including the spans.
 ///
-/// A handler should write only through the connection that it is given. If it writes through
-/// another sqlx connection, such as one from a pool, a warning is printed to standard error, where
-/// `cargo test` shows it even if the test passes. If you install your own subscriber, add
-/// `lambda_inbox::second_pool_layer` to it to keep this check. The warning about a stricter default
-/// isolation level goes to standard error too.
-///
 /// On a timeout, the service's future is dropped. Tasks that the service has spawned keep running,
 /// whereas Lambda would kill the whole process.
+///
+/// # Panics
+/// An invocation panics, so that the test fails, if a handler writes through an sqlx connection
+/// other than its own, without `lambda_inbox::outside`. If you install your own subscriber, see
+/// `lambda_inbox::second_pool_layer`.
 pub struct InProcess<S, E> {
     service: S,
     event: PhantomData<fn(E)>,
@@ -104,7 +94,10 @@ where
                 }
             }
         };
-        run.with_subscriber(log_subscriber()).await
+        let run = run.with_subscriber(log_subscriber());
+        let (invocation, has_written_outside) = other_connections::watch_test(run).await;
+        assert!(!has_written_outside, "{}", other_connections::WRITE_ERROR);
+        invocation
     }
 }
 
@@ -119,10 +112,7 @@ fn log_subscriber() -> Dispatch {
     let filter = EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
         .parse_lossy(directives.as_deref().unwrap_or(DEFAULT_LOG_FILTER));
-    let writer = std::io::stderr
-        .with_filter(|metadata| ALWAYS_PRINTED.contains(&metadata.target()))
-        .or_else(TestWriter::new());
-    let builder = tracing_subscriber::fmt().with_writer(writer).without_time();
+    let builder = tracing_subscriber::fmt().with_test_writer().without_time();
     let subscriber = builder.with_max_level(LevelFilter::TRACE).finish();
     crate::log::dispatch(other_connections::with_filter(subscriber, filter))
 }

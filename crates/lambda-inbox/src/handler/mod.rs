@@ -65,7 +65,9 @@ use std::future::Future;
 ///
 /// Effects outside of the transaction, such as HTTP requests and writes on other connections,
 /// happen at least once. Pass the message's [`idempotency_key`](Message::idempotency_key) to remote
-/// services, or call a service that has no such keys through [`once`](crate::once()).
+/// services, or call a service that has no such keys through [`once`](crate::once()). If the inbox
+/// [detects](crate::second_pool_layer) a write on another sqlx connection, it fails all later
+/// messages, so wrap a deliberate write in [`outside`](crate::outside).
 ///
 /// # Traps
 /// - **Do not let a `timeout` or `select!` cancel a transaction from `connection.begin()`.** If the

@@ -5,7 +5,7 @@ use super::error::{
     HandlerError, StaleTypeError, TypeLookupError, has_sqlstate, is_lost_statement,
 };
 use crate::error::BoxError;
-use lambda_inbox_connect::{Pooler, sources};
+use lambda_inbox_connect::{Pooler, other_connections, sources};
 use sqlx::PgConnection;
 use sqlx::error::DatabaseError;
 use std::any::Any;
@@ -50,8 +50,9 @@ task_local! {
 /// callers, because in a handler every attempt would have the same snapshot.
 ///
 /// In a handler, `nested` never begins a top-level transaction, because that would commit without
-/// the message's key. So it fails on a connection from your own pool. However, a task that the
-/// handler spawns counts as outside of the handler, and **its writes are repeated on every retry**.
+/// the message's key. So it fails on a connection from your own pool, except within
+/// [`outside`](crate::outside). A task that the handler spawns also counts as outside of the
+/// handler, and **its writes are repeated on every retry**.
 ///
 /// # Errors
 /// Returns the error of `work` or of the database. It is also an error if `work` ignores an SQL
@@ -86,12 +87,11 @@ pub async fn nested<T, E>(
 where
     E: From<sqlx::Error> + 'static,
 {
-    // `try_with` fails only outside of a handler.
-    let call_in_handler = CALLS.try_with(NestedCalls::begin);
-    if call_in_handler.is_err() && lambda_inbox_store::is_idle(connection).await? {
+    if !other_connections::is_watched() && lambda_inbox_store::is_idle(connection).await? {
         return lambda_inbox_store::run_in_new_transaction(connection, work).await;
     }
-    let must_track_lookups = call_in_handler.unwrap_or(false);
+    // `try_with` fails only outside of a handler.
+    let must_track_lookups = CALLS.try_with(NestedCalls::begin).unwrap_or(false);
     let mut has_looked_up_type = false;
     let lookups = must_track_lookups.then_some(&mut has_looked_up_type);
     let result = lambda_inbox_store::nested_noting_type_lookups(connection, work, lookups).await;

@@ -2,6 +2,7 @@
 
 use super::{CallError, Format};
 use futures_util::future::BoxFuture;
+use lambda_inbox_connect::other_connections::outside;
 use std::fmt;
 use std::time::Duration;
 
@@ -50,7 +51,8 @@ impl<'a, T> Prepared<'a, T> {
             has_check: self.check.is_some(),
             reason: Some(DROPPED),
         };
-        let result = (&mut self.call).await;
+        // A retry skips the call, so it does not repeat a write through a pool.
+        let result = outside(&mut self.call).await;
         let is_unknown = result.as_ref().is_err_and(|error| !error.is_not_done());
         warning.reason = is_unknown.then_some("the call failed");
         result

@@ -20,10 +20,11 @@ use crate::outbox::Scope;
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use lambda_inbox_connect::other_connections::{self, WARNING_TARGET};
+use lambda_inbox_connect::other_connections::{self, WRITE_ERROR};
 use lambda_inbox_store::{Claim, ClaimOrConnection, ClaimResult, RowClaim, Settled};
 use sqlx::{Connection, PgConnection};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tracing::Span;
 
 const UNFINISHED_COPY_REASON: &str = "a nested() call ended during a COPY, so later queries got \
@@ -45,8 +46,9 @@ pub(crate) struct RustHandler<T, H> {
     call: Call<T, H>,
     /// Whether the handler accepts all messages of a set in one call.
     is_bulk: bool,
-    /// Ensures that the warning about writes outside of the transaction is logged only once.
-    other_connection_warning: Once,
+    /// Whether the handler has written on [another connection](other_connections), after which it
+    /// is not called again.
+    has_written_outside: Arc<AtomicBool>,
 }
 
 impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
@@ -60,6 +62,13 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let Some((mut claim, messages)) = self.claim(worker, set).await? else {
             return Ok(());
         };
+        if self.has_written_outside.load(Relaxed) && !messages.is_empty() {
+            let batch = worker.batch;
+            worker.return_connection(claim.roll_back(batch.deadline.settle_until()).await);
+            let verdict = verdicts::boundary_violation(WRITE_ERROR, &batch.settings.consumer);
+            set.set_verdicts(batch, |_| Some(verdict.clone()));
+            return Ok(());
+        }
 
         // Handle: run the user's code in that transaction, and roll back unless it succeeds.
         let turn = worker.batch.timekeeper.begin_turn();
@@ -170,7 +179,11 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             true => batch.timekeeper.latest_stop_time(turn),
             false => worker.stop_time(set, turn),
         };
-        supervise(stop_time, work).await?;
+        let result = supervise(stop_time, work).await;
+        if self.has_written_outside.load(Relaxed) {
+            tracing::error!("{WRITE_ERROR}");
+        }
+        result?;
         if !messages.is_empty() {
             batch.timekeeper.record_success(turn);
         }
@@ -206,8 +219,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
     ) -> Result<(), BulkError> {
         let pooler = claim.pooler();
         let work = (self.call)(&self.handler, messages, claim.connection());
-        let work =
-            other_connections::watch(work, |command| self.warn_about_other_connection(command));
+        let work = other_connections::watch(work, &self.has_written_outside);
         let (result, nested_calls) = NestedCalls::track(work, pooler).await;
         if let Some(error) = nested_calls.reason_to_retry(claim.has_reused_session()) {
             return Err(BulkError::Whole(error));
@@ -238,18 +250,6 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             Err(error) => result.and(Err(error.into())),
         }
     }
-
-    fn warn_about_other_connection(&self, command: &str) {
-        self.other_connection_warning.call_once(|| {
-            tracing::warn!(
-                target: WARNING_TARGET,
-                command,
-                "the handler writes through a connection other than tx, such as one from a pool, \
-                 so that write HAPPENS AGAIN with each retry: write through tx, unless the write \
-                 must survive a rollback"
-            );
-        });
-    }
 }
 
 impl<T: Send + Sync + 'static, H: Send + Sync> PostgresHandler for RustHandler<T, H> {
@@ -278,7 +278,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
                 })
             },
             is_bulk: false,
-            other_connection_warning: Once::new(),
+            has_written_outside: Arc::default(),
         }
     }
 }
@@ -291,7 +291,7 @@ impl<T, H> RustHandler<T, H> {
             decode,
             call,
             is_bulk: true,
-            other_connection_warning: Once::new(),
+            has_written_outside: Arc::default(),
         }
     }
 }

@@ -93,7 +93,7 @@ pub(super) fn handler_failed(error: &HandlerError, consumer: &Consumer) -> Verdi
     verdict
 }
 
-/// Returns the verdict for a handler that ended or aborted its transaction, and counts the
+/// Returns the verdict for a handler that misused or bypassed its transaction, and counts the
 /// violation in the metrics.
 pub(super) fn boundary_violation(violation: &str, consumer: &Consumer) -> Verdict {
     metrics::increment(metrics::BOUNDARY_VIOLATIONS, consumer.as_str());

@@ -14,9 +14,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 /// defaults to `info`. A filter such as `shop=debug` keeps other crates' warnings, unless it has a
 /// level for them, as in `error,shop=debug`. [`run`](crate::run) calls this.
 ///
-/// With this subscriber, the inbox also warns once if a handler writes through an sqlx connection
-/// other than the one that it was given. To get that warning with a subscriber of your own, add
-/// [`second_pool_layer`].
+/// This subscriber includes [`second_pool_layer`].
 ///
 /// Each line has a timestamp, because Lambda treats a line without one as INFO, and drops it if the
 /// function's level is above that (AWS Lambda Developer Guide, "Log-level filtering").
@@ -34,11 +32,12 @@ pub fn install_log() {
     }
 }
 
-/// Returns a layer to add to your own `tracing` subscriber. It lets the inbox warn once if a
-/// handler writes through an sqlx connection other than the one that the inbox passes to it. Such a
-/// write is repeated on every retry.
+/// Returns a layer to add to your own `tracing` subscriber. It lets the inbox detect a handler that
+/// writes through an sqlx connection other than its own, without [`outside`](crate::outside). That
+/// message may still commit, but the process fails all later ones before their handler runs.
 ///
-/// Add the layer in place of your filter:
+/// [`run`](crate::run) adds the layer to its own subscriber. `docs/guide/rust.md` lists the
+/// subscribers with which the detection works. In yours, add the layer in place of your filter:
 ///
 /// ```
 /// use tracing_subscriber::{EnvFilter, fmt, prelude::*};
@@ -52,17 +51,16 @@ pub fn install_log() {
 /// The layer reads sqlx's DEBUG events before it applies `filter`, so they stay out of your log
 /// unless `filter` enables them. A span directive such as `[checkout]=debug` does not enable them;
 /// use `sqlx::query=debug`. **Your filters must allow `lambda_inbox=info`**, or they hide the
-/// warning along with the inbox's other messages.
+/// inbox's messages.
 ///
 /// Any other global filter, such as the default level of `tracing_subscriber::fmt()`, can hide
 /// sqlx's events from the layer. The inbox then logs a warning that explains the fix, provided that
 /// your filters allow it. If each layer has its own `.with_filter(..)`, keep those and add
 /// `.with(second_pool_layer(EnvFilter::new("trace")))`.
 ///
-/// The warning does not fail the message. It misses a write if the pool's statement logging is
-/// disabled, a `max_level` feature of `tracing` has removed DEBUG events, or a spawned task writes.
-/// It also misses COPY, SQL functions that write, statements that begin with a block comment or
-/// BEGIN, and handlers that panic or are stopped.
+/// The layer misses a write if the pool's statement logging is disabled, a `max_level` feature of
+/// `tracing` has removed DEBUG events, or a spawned task writes. It also misses COPY, SQL functions
+/// that write, and statements that begin with a block comment or BEGIN.
 pub fn second_pool_layer<S: Subscriber>(filter: EnvFilter) -> impl Layer<S> {
     other_connections::layer(filter)
 }

@@ -1,6 +1,7 @@
 //! A function that keeps its own pool, migrations, subscriber and wrapper.
 
 use crate::{create_database, rows};
+use futures_util::FutureExt;
 use lambda_inbox::sqlx::{self, PgPool};
 use lambda_inbox::{Inbox, InboxEvent, Message, handler_fn};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
@@ -9,6 +10,7 @@ use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_runtime::service_fn;
 use recipes::{setup, wrapper};
 use serde_json::json;
+use std::panic::AssertUnwindSafe;
 use std::process::Command;
 use std::time::Duration;
 
@@ -52,7 +54,7 @@ async fn a_function_keeps_its_subscriber_and_its_wrapper() {
     let output = output.unwrap();
     assert!(output.status.success(), "{output:?}");
     let log = String::from_utf8(output.stdout).unwrap();
-    assert!(log.contains(r#""records":2"#), "{log}");
+    assert!(log.contains(r#""records":1"#), "{log}");
     assert!(log.contains("a connection other than tx"), "{log}");
     assert!(!log.contains("INSERT INTO"), "{log}");
 }
@@ -74,8 +76,12 @@ async fn run_function_with_own_setup() {
     let function = service_fn(move |event| wrapper::route(event, service.clone()));
     let mut consumer = InProcess::<_, InboxEvent>::new(function);
     let scheduled = json!({ "detail-type": "Scheduled Event", "source": "aws.events" });
-    for event in [scheduled, event(["1", "2"].map(Record::new))] {
-        assert_eq!(consumer.invoke(event, MINUTE).await, Invocation::success());
-    }
-    assert_eq!(rows(&database).await, (2, 0));
+    assert_eq!(
+        consumer.invoke(scheduled, MINUTE).await,
+        Invocation::success()
+    );
+    // The test kit panics if the subscriber lets the inbox detect the write.
+    let invocation = consumer.invoke(event([Record::new("1")]), MINUTE);
+    assert!(AssertUnwindSafe(invocation).catch_unwind().await.is_err());
+    assert_eq!(rows(&database).await, (1, 0));
 }
