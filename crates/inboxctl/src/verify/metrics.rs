@@ -85,7 +85,7 @@ fn missing_metric_problem(elapsed: Duration) -> Problem {
             "{METRIC} has not arrived within {limit}. Without metrics, the inbox's alarms never fire."
         ),
         "CloudWatch extracts the metrics from the function's log. Use a Standard class log group and the log level INFO.\n\
-         Rust needs the feature `emf`.",
+         Rust needs its default feature `emf`.",
     )
 }
 
