@@ -153,6 +153,11 @@ class TwoProviders(Functions):
             with self.subTest(mode):
                 self.assert_processed(*self.deliver(LAMBDA_INBOX_DB_TLS=mode))
 
+    def test_verify_ca_without_a_file_rejects_the_certificate_instead_of_panicking(self):
+        # Only without a file does sqlx use its verify-ca mode, which needs a default provider.
+        _, log = self.deliver(LAMBDA_INBOX_DB_TLS="verify-ca", LAMBDA_INBOX_DB_CA="")
+        self.assertIn("unknown authority", log)
+
     def test_every_authority_of_a_bundle_is_trusted(self):
         self.assert_processed(*self.deliver_with_a_bundle())
 

@@ -42,7 +42,9 @@ pub enum ConnectError {
     /// The certificate does not match the host name.
     #[error(
         "the certificate of {host} was issued for another name; connect to the RDS endpoint, not \
-         to an alias or an IP address"
+         to an alias or an IP address, or put the certificate's name in DATABASE_URL and add \
+         hostaddr=IP; with a CA file, even verify-ca checks the name, so to skip verification, use \
+         sslmode=require"
     )]
     OtherName {
         /// The server's host name.

@@ -45,8 +45,8 @@ impl Connector {
     /// Reads the settings from the environment, as described in `docs/reference/configuration.md`.
     /// This also reads the CA certificate file, but does not connect.
     ///
-    /// `LAMBDA_INBOX_DB_CA` replaces the RDS certificate authorities. Prefer your Region's bundle
-    /// to the global one, because every connection parses it.
+    /// `LAMBDA_INBOX_DB_CA` replaces the RDS certificate authorities, but not the public ones.
+    /// Prefer your Region's bundle to the global one, because every connection parses it.
     ///
     /// # URL parameters
     /// An unknown parameter is rejected, as is Prisma's `sslaccept`. These may surprise you:
@@ -56,8 +56,9 @@ impl Connector {
     /// - `connect_timeout` and Prisma's pool settings are ignored.
     /// - `pgbouncer=true` is the same as `LAMBDA_INBOX_DB_POOLED=on`. `inboxctl` and the migrate,
     ///   prune and operate functions refuse it, even in session mode.
-    /// - `sslmode=require` accepts any certificate, except one of X.509 version 1. `verify-ca`
-    ///   accepts any certificate from a public authority, because the host name is not checked.
+    /// - `sslmode=require` accepts any certificate, except one of X.509 version 1.
+    /// - With a CA file, `sslmode=verify-ca` is replaced by `verify-full`, because sqlx cannot trust
+    ///   only that file. Without one, it accepts any certificate from a public authority.
     /// - `sslrootcert=system` verifies the server with the usual authorities.
     /// - `channel_binding=require` is replaced by `sslmode=verify-full`.
     ///

@@ -59,7 +59,8 @@ table! {
         /// How the server's certificate is verified. Use this variable or `sslmode` in the URL.
         DB_TLS = "LAMBDA_INBOX_DB_TLS", Word("verify-full, verify-ca, require, prefer or disable"),
             default: "verify-full", when: "if remote";
-        /// A PEM file with CA certificates to trust. In Rust and Node, it replaces the RDS bundle.
+        /// A PEM file with CA certificates to trust instead of the RDS bundle. Use this variable or
+        /// `sslrootcert` in the URL.
         DB_CA = "LAMBDA_INBOX_DB_CA", Exact("the path of a PEM file");
         /// Enable this if the consumer connects through
         /// [RDS Proxy or PgBouncer](../guide/connecting.md#rds-proxy-and-pgbouncer). Use `tracking`

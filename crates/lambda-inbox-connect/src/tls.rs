@@ -19,6 +19,13 @@ pub(crate) struct Tls {
 
 impl Tls {
     pub(crate) fn new(mode: Option<PgSslMode>, ca: Option<Ca>) -> Self {
+        // With a CA file, `verify-ca` must reject certificates from other authorities, as in psql.
+        // sqlx always trusts the public authorities too, and anyone can get a certificate from
+        // those, so only checking the host name keeps another server out.
+        let mode = match (mode, &ca) {
+            (Some(PgSslMode::VerifyCa), Some(Ca::Pem(_))) => Some(PgSslMode::VerifyFull),
+            _ => mode,
+        };
         Self {
             mode,
             ca,

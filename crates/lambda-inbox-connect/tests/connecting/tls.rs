@@ -33,15 +33,36 @@ async fn a_private_authority_is_trusted_where_its_certificate_is_named_and_nowhe
         assert!(error.contains("global-bundle.pem"), "{mode}: {error}");
         assert!(error.contains("LAMBDA_INBOX_DB_CA"), "{mode}: {error}");
     }
-    let other_name = [(URL, address.as_str()), (TLS, "verify-full"), (CA, ca)];
-    let error = refusal(&other_name).await;
-    assert!(error.contains("for another name"), "{error}");
 
-    // What was asked for.
-    for mode in ["require", "verify-ca"] {
-        let mut connection = connect(&[(URL, &address), (TLS, mode), (CA, ca)])
-            .await
-            .unwrap();
+    let unverified = [(URL, address.as_str()), (TLS, "require"), (CA, ca)];
+    let mut connection = connect(&unverified).await.unwrap();
+    assert!(is_encrypted(&mut connection).await);
+}
+
+/// sqlx trusts the public authorities besides the file, so without this check, `verify-ca` would
+/// accept a public certificate for any domain.
+#[tokio::test]
+async fn with_a_ca_file_both_verifying_modes_check_the_host_name() {
+    let Some(server) = Private::start().await else {
+        return;
+    };
+    let ca = server.ca();
+    let ca = ca.path().to_str().unwrap();
+    let address = url(&server.cluster.options());
+    let localhost = url(&server.cluster.options().host("localhost"));
+    let by_name = format!("{localhost}?hostaddr=127.0.0.1");
+    for mode in ["verify-full", "verify-ca"] {
+        let in_url = format!("{address}?sslmode={mode}&sslrootcert={ca}");
+        for variables in [
+            &[(URL, in_url.as_str())][..],
+            &[(URL, &address), (TLS, mode), (CA, ca)],
+        ] {
+            let error = refusal(variables).await;
+            assert!(error.contains("for another name"), "{mode}: {error}");
+            assert!(error.contains("hostaddr"), "{mode}: {error}");
+        }
+        let fixed = [(URL, by_name.as_str()), (TLS, mode), (CA, ca)];
+        let mut connection = connect(&fixed).await.unwrap();
         assert!(is_encrypted(&mut connection).await, "{mode}");
     }
 }
