@@ -19,7 +19,7 @@ export interface DatabaseConfig {
  *
  * Each new connection reads the secret or signs a new token, so the pool survives a password rotation. Connections to a remote server use
  * TLS and verify its certificate, unless `sslmode` or LAMBDA_INBOX_DB_TLS specifies a weaker mode. LAMBDA_INBOX_DB_CA is the path of a CA
- * bundle, and LAMBDA_INBOX_CONNECTIONS sets the pool size.
+ * bundle that replaces the RDS authorities, or with `verify-ca`, all others. LAMBDA_INBOX_CONNECTIONS sets the pool size.
  *
  * If the URL has `channel_binding=require` or `sslaccept=strict`, the certificate is verified even with `sslmode=require`. node-postgres
  * itself ignores the former, and postgres.js 3 rejects it, so use `sslmode=verify-full` with those. With `ssl`, `sslcert`, `sslkey` or

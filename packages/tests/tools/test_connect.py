@@ -217,6 +217,16 @@ for name in "shop.cluster-c0", "shop.proxy-c0":
         self.assertTrue(of_rds == original, "run `make generate`")
         self.assertTrue(of_proxy != original and b"BEGIN CERTIFICATE" in of_proxy)
 
+    def test_a_ca_file_replaces_the_rds_authorities(self):
+        # This connects to nothing. The file of authorities is deleted when the program ends.
+        program = """
+from lambda_inbox.connect import connection_parameters
+print(open(connection_parameters()["sslrootcert"]).read())"""
+        url = "postgres://app@shop.cluster-c0.eu-central-1.rds.amazonaws.com/shop"
+        trusted = self.run_python(program, DATABASE_URL=url, DB_CA=self.front.authority).stdout
+        self.assertTrue(Path(self.front.authority).read_text() in trusted)
+        self.assertFalse("Amazon RDS" in trusted)
+
 
 class PythonAsync(Connecting, unittest.TestCase):
     PROGRAM = (sys.executable, "python/logins.py", "async")

@@ -114,6 +114,22 @@ class Programs(unittest.TestCase):
                 self.succeeds(command(way, "migrate", DATABASE_URL=f"{by_alias}verify-ca"))
                 self.fails(command(way, "migrate", DATABASE_URL=f"{by_alias}verify-full"), "match")
 
+    def test_a_ca_file_adds_to_the_systems_authorities_except_with_verify_ca(self):
+        (url, authority), (_, other) = self.behind(), self.behind()
+        system = {"SSL_CERT_FILE": authority, "NODE_EXTRA_CA_CERTS": authority}
+        for way, code in ("pg", CONNECT_IN_NODE), ("psycopg", CONNECT_IN_PYTHON):
+            with self.subTest(way):
+                self.succeeds(run_code(way, code, DATABASE_URL=url, LAMBDA_INBOX_DB_CA=other, **system))
+                self.succeeds(run_code(way, code, DATABASE_URL=f"{url}?sslmode=verify-ca", **system))
+                refused = run_code(way, code, DATABASE_URL=f"{url}?sslmode=verify-ca&sslrootcert={other}", **system)
+                self.assertRegex(refused.stderr, "unable to verify|certificate verify failed")
+        for way in DRIVERS:
+            for arguments in ["migrate"], PRUNE:
+                with self.subTest(way, command=arguments[0]):
+                    variables = {"DATABASE_URL": f"{url}?sslmode=verify-ca", **system}
+                    self.fails(command(way, *arguments, **variables, LAMBDA_INBOX_DB_CA=other), "certificate")
+                    self.succeeds(command(way, *arguments, **variables, LAMBDA_INBOX_DB_CA=authority))
+
     def test_migrate_in_node_warns_if_it_accepts_a_certificate_that_the_driver_refused(self):
         url, authority = self.behind()
         warning = "the driver refused the server's certificate"

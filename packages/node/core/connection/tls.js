@@ -41,7 +41,9 @@ function tlsOf(asked, caFile) {
     if (mode === 'disable' || (isLocal && (mode ?? 'prefer') === 'prefer')) return false;
     if (mode === 'require' || mode === 'prefer') return { rejectUnauthorized: false };
     // Without `host`, Node would compare the certificate of an IP address with "localhost".
-    return { host, rejectUnauthorized: true, ...trusting(own), ...(mode === 'verify-ca' && { checkServerIdentity: () => undefined }) };
+    if (mode !== 'verify-ca') return { host, rejectUnauthorized: true, ...trusting(own) };
+    // Anyone can get a certificate from a public authority, so if the name is not checked, only the user's file is trusted, as in psql.
+    return { host, rejectUnauthorized: true, ...(own ? { ca: own } : trusting()), checkServerIdentity: () => undefined };
   };
 }
 

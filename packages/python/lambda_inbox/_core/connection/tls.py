@@ -28,13 +28,14 @@ def tls_parameters(hosts: list[str], in_url: dict[str, str], has_token: bool) ->
         raise RuntimeError(f'LAMBDA_INBOX_DB_TLS (or sslmode) is "{asked}", expected verify-full, verify-ca, require, prefer or disable')
     if has_token and mode in ("prefer", "disable"):
         raise RuntimeError("LAMBDA_INBOX_DB_TLS lets the IAM token travel unencrypted; unset it, or use verify-full, verify-ca or require")
-    # "system" is libpq's word for the system's authorities, which we trust anyway.
+    # "system" is libpq's word for the system's authorities, which are the default.
     own = _read_authorities(own_file) if own_file not in ("", "system") else b""
-    if mode.startswith("verify-"):
-        usual = _usual_authorities(hosts[0])
-        parameters = {"sslmode": mode, "sslrootcert": _joined(own, usual).name if own else usual}
-    else:
-        parameters = {"sslmode": mode}
+    parameters = {"sslmode": mode}
+    if own and mode == "verify-ca":
+        # Anyone can get a certificate from a public authority, so if the name is not checked, only the user's file is trusted, as in psql.
+        parameters["sslrootcert"] = own_file
+    elif mode.startswith("verify-"):
+        parameters["sslrootcert"] = _joined(own, _public_authorities()).name if own else _default_authorities(hosts[0])
     if remote and mode != "verify-full":
         _warn_once(remote, mode)
     return {name: value for name, value in parameters.items() if value}
@@ -58,10 +59,10 @@ def _read_authorities(path: str) -> bytes:
 
 
 @cache
-def _joined(own: bytes, usual: str) -> IO[bytes]:
+def _joined(own: bytes, public: str) -> IO[bytes]:
     """libpq takes only one file of authorities. This one is deleted when the process ends."""
     file = tempfile.NamedTemporaryFile(suffix=".pem")  # noqa: SIM115 - each later connection needs it
-    file.write(own + b"\n" + (Path(usual).read_bytes() if usual else b""))
+    file.write(own + b"\n" + (Path(public).read_bytes() if public else b""))
     file.flush()
     return file
 
@@ -78,10 +79,14 @@ def _is_local(host: str) -> bool:
         return host.lower() in ("", "localhost") or host.startswith("/")
 
 
-def _usual_authorities(host: str) -> str:
-    """The file of the authorities that we always trust. RDS has authorities of its own, but RDS Proxy has a public one."""
+def _default_authorities(host: str) -> str:
+    """The CA file to use if the user names none. RDS has authorities of its own, but RDS Proxy has a public one."""
     if re.search(r"\.rds\.amazonaws\.com\.?$", host.lower()) and ".proxy-" not in host.lower():
         return str(RDS_BUNDLE)
+    return _public_authorities()
+
+
+def _public_authorities() -> str:
     import ssl
 
     # `sslrootcert=system` does not do: the OpenSSL in psycopg's wheels looks in a folder of the machine that built it.
