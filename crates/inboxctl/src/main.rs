@@ -15,6 +15,7 @@ mod print;
 mod progress;
 mod prompt;
 mod redis;
+mod text;
 mod ui;
 mod unknown_calls;
 mod verify;

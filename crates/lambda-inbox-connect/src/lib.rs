@@ -48,7 +48,6 @@ pub mod setting;
 mod settings;
 pub mod table;
 mod target;
-pub mod text;
 mod tls;
 mod url;
 

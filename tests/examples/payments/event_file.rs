@@ -21,12 +21,16 @@ fn run(bank: &Bank, event: impl AsRef<[u8]>) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn an_event_is_booked_once_however_it_was_saved() {
+async fn an_event_file_may_have_a_byte_order_mark_but_must_be_utf_8() {
     let mut bank = Bank::open().await;
     let text = format!("\u{feff}{}\r\n", event([payment(1)]));
     let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
-    assert_eq!(run(&bank, text), (true, id(1) + ": processed\n"));
-    assert_eq!(run(&bank, utf16), (true, id(1) + ": duplicate skipped\n"));
+    for file in [&utf16[..], &utf16[2..], b"\"M\xe1laga\""] {
+        let (is_done, said) = run(&bank, file);
+        assert!(!is_done && said.contains("UTF-8"), "{said}");
+    }
+    assert_eq!(run(&bank, &text), (true, id(1) + ": processed\n"));
+    assert_eq!(run(&bank, text), (true, id(1) + ": duplicate skipped\n"));
     assert_booked_once(&mut bank, [1]).await;
 }
 

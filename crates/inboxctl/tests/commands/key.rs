@@ -174,6 +174,24 @@ fn a_file_has_the_same_key_in_each_encoding() {
 }
 
 #[test]
+fn an_interchange_in_latin_1_is_read_but_an_event_must_be_unicode() {
+    let arguments = ["key", "--json", "--by", "edi"];
+    let latin1 = |text: &str| Vec::from_iter(text.chars().map(|c| u8::try_from(c).unwrap()));
+    let text = INVOICE.replace("4012345000009", "SØRENSEN");
+    let key = with_bytes(&arguments, &latin1(&text)).json();
+    assert!(key.to_string().contains("SØRENSEN"), "{key}");
+    assert_eq!(key, inboxctl(&arguments, Some(&text)).json());
+
+    let said = with_bytes(&["key", "--by", "edi"], &latin1("UNB+UNOC:3+SØRENSEN'")).failed(3);
+    assert!(said.contains("UNB") && !said.contains("UTF-8"), "{said}");
+
+    let event = serde_json::json!({ "Records": [{ "messageId": "m-1", "body": text }] });
+    assert_eq!(key, inboxctl(&arguments, Some(&event.to_string())).json());
+    let said = with_bytes(&["key", "--by", "edi"], &latin1(&event.to_string())).failed(3);
+    assert!(said.contains("not UTF-8"), "{said}");
+}
+
+#[test]
 fn input_without_messages_is_refused_with_its_real_cause() {
     for (input, cause) in [
         (&b"\r\n"[..], "is empty"),

@@ -4,7 +4,6 @@ use crate::process;
 use crate::source::event::InboxEvent;
 use crate::source::system::System;
 use aws_lambda_events::sqs::SqsBatchResponse;
-use lambda_inbox_connect::text::decode;
 use lambda_runtime::{Context, LambdaEvent};
 use serde_json::Value;
 use std::fmt::Debug;
@@ -38,10 +37,12 @@ where
 fn read(path: &str) -> Result<InboxEvent, String> {
     let bytes = std::fs::read(path)
         .map_err(|error| format!("LAMBDA_INBOX_EVENT_FILE: {path} cannot be read: {error}"))?;
-    let text = decode(&bytes, path)?;
+    let text = str::from_utf8(&bytes)
+        .map_err(|_| format!("{path} is not UTF-8 text; convert it to UTF-8"))?
+        .trim_start_matches('\u{feff}');
     // A handwritten SQS event often lacks its records, or has a `messageId` or `body` that is not a
     // string. Other kinds of event are not checked.
-    let is_malformed = serde_json::from_str(&text).is_ok_and(|event: Value| {
+    let is_malformed = serde_json::from_str(text).is_ok_and(|event: Value| {
         let is_complete =
             |record: &Value| record["messageId"].is_string() && record["body"].is_string();
         let source = event["Records"][0]["eventSource"].as_str();
@@ -60,7 +61,7 @@ fn read(path: &str) -> Result<InboxEvent, String> {
         ));
     }
     InboxEvent::from_json(text)
-        .map_err(|error| format!("{path} is not JSON: {error}; {EXAMPLE_EVENT}"))
+        .map_err(|error| format!("{path} is not JSON in UTF-8: {error}; {EXAMPLE_EVENT}"))
 }
 
 /// Returned if the event file cannot be read, or if some of its messages were not processed.

@@ -4,11 +4,14 @@ mod records;
 
 use crate::call::{Common, EXIT_FAILURE, Error};
 use crate::print::{self, escape_for_terminal};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use lambda_inbox::aws_lambda_events::sqs::SqsMessage;
 use lambda_inbox::envelope::Envelope;
 use lambda_inbox::key::{self, Key, KeyStrategy};
 use lambda_inbox_connect::chain;
+use lambda_inbox_edi::{EdiError, first_header};
 use records::{FromSqs, Records, fields};
 use serde_json::json;
 use std::io::{IsTerminal, Read, stdin};
@@ -75,11 +78,7 @@ impl KeyCommand {
         let mut input = Vec::new();
         stdin().read_to_end(&mut input)?;
         let mut code = ExitCode::SUCCESS;
-        let text = lambda_inbox_connect::text::decode(&input, "standard input")?;
-        if text.trim().is_empty() {
-            return Err("standard input is empty; pipe in an event, a message or a body".into());
-        }
-        for result in self.keys_of_input(&text).await? {
+        for result in self.keys_of_input(&input).await? {
             match result {
                 Ok(key) if common.json => {
                     print::json(&json!({ "source": key.source(), "id": key.id() }))?
@@ -100,7 +99,22 @@ impl KeyCommand {
 
     /// Detects whether the input is an event, a list of SQS messages or a single body, and returns
     /// the key of each message in it.
-    async fn keys_of_input(&self, input: &str) -> Result<Vec<KeyResult>, Error> {
+    async fn keys_of_input(&self, bytes: &[u8]) -> Result<Vec<KeyResult>, Error> {
+        if matches!(self.by, KeyStrategy::Edi(_))
+            && !self.event
+            && matches!(first_header(bytes), Ok(_) | Err(EdiError::Header { .. }))
+        {
+            // An interchange is often Latin-1, so pass on its bytes as a producer would, in base64.
+            let mut message = SqsMessage::default();
+            message.body = Some(STANDARD.encode(bytes));
+            let by = KeyStrategy::from(key::Edi::new().base64());
+            let key = by.key_of(&message, &self.envelopes()).await;
+            return Ok(vec![key.map_err(|error| chain(&*error))]);
+        }
+        let input = &crate::text::decode(bytes, "standard input")?;
+        if input.trim().is_empty() {
+            return Err("standard input is empty; pipe in an event, a message or a body".into());
+        }
         if self.body {
             return Ok(vec![self.key_of_body(input).await]);
         }

@@ -32,7 +32,7 @@ impl File {
         let path_text = path.display();
         let bytes =
             read_bytes(path).map_err(|error| format!("{path_text} cannot be read: {error}"))?;
-        let text = lambda_inbox_connect::text::decode(&bytes, &path_text.to_string())?;
+        let text = crate::text::decode(&bytes, &path_text.to_string())?;
         let (root, has_more_documents) = match serde_json::from_str(&text) {
             Ok(root) => (root, false),
             Err(_) => {
