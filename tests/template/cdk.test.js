@@ -358,6 +358,7 @@ const REFUSALS = [
   [/needs the prop database/, () => ({ database: 'postgres://127.0.0.1/shop' })],
   [/runs mysql, but the inbox needs Postgres/, (it) => ({ database: newInstance(it, new ec2.Vpc(it, 'Vpc'), { engine: rds.DatabaseInstanceEngine.MYSQL }) })],
   [/sql must be the script itself/, () => ({ sql: 'schema.sql' })],
+  [/line 2 of your own SQL.*save the file as UTF-8/, () => ({ sql: Buffer.from("SELECT 1;\nSELECT 'Málaga'", 'latin1').toString() })],
   [/unknown code "no-dlq".*no-dead-letter-queue/, () => ({ accept: ['no-dlq'] })],
   [/consumer's name must be/, () => ({ consumer: 'payments,invoices' })],
   [/poisonRetrySeconds must be a whole number/, () => ({ poisonRetrySeconds: 0.5 })],

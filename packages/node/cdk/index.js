@@ -5,6 +5,7 @@
 const { CfnResource, Lazy, RemovalPolicy, Stack } = require('aws-cdk-lib');
 const { Construct } = require('constructs');
 const { checkConsumer } = require('../core/key/key');
+const { checkOwnScript } = require('../functions/own-script');
 const { addAlarms } = require('./alarms');
 const { defaults } = require('./alarms-and-rights.json');
 const { codeAsset } = require('./asset');
@@ -122,6 +123,7 @@ function checkProps(props) {
   if (props.sql && (typeof props.sql !== 'string' || /^\S+\.sql$/i.test(props.sql))) {
     throw new TypeError("sql must be the script itself, not a file name: use sql: readFileSync('schema.sql', 'utf8')");
   }
+  if (props.sql) checkOwnScript(props.sql);
 }
 
 /**

@@ -42,8 +42,11 @@ function read(file) {
   let event;
   try {
     event = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch {
-    throw new Error(`${file} is not JSON in UTF-8; ${EXAMPLE}`);
+  } catch (error) {
+    const problem = error instanceof SyntaxError ? `is not JSON in UTF-8; ${EXAMPLE}` : 'is not UTF-8 text; convert it to UTF-8';
+    // A syntax error quotes the file, whose messages may be private.
+    // eslint-disable-next-line preserve-caught-error
+    throw new Error(`${file} ${problem}`);
   }
   if (itemsOf(event)) return event;
   if (event?.Records?.length && event.Records.every?.((/** @type {{ body?: unknown }} */ record) => typeof record?.body === 'string')) return event;

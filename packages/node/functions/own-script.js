@@ -15,11 +15,18 @@ const SEARCH = require('./failing-line.json');
 /** The search for the line ends this long before our time does, so that the error itself is still reported. */
 const RESERVE_MS = 1000;
 
-/** Postgres takes a NUL for the end of a query. @type {(script: string) => void} */
+/**
+ * Refuses a script that was read from a file in another encoding. Decoders and bundlers replace its invalid bytes with U+FFFD, which would
+ * be stored in place of the text, and Postgres takes a NUL for the end of a query.
+ * @type {(script: string) => void}
+ */
 function checkOwnScript(script) {
-  if (!script.includes('\0')) return;
-  const line = script.split('\0')[0].split('\n').length;
-  throw new Error(`nothing was migrated, because line ${line} of your own SQL has a NUL character; remove it, or save the file as UTF-8`);
+  const line = 1 + script.split('\n').findIndex((text) => /[\0\uFFFD]/.test(text));
+  if (!line) return;
+  throw new Error(
+    `nothing was migrated, because line ${line} of your own SQL has a NUL or a replacement character; save the file as UTF-8, or if ` +
+      "you mean U+FFFD, write U&'\\FFFD'",
+  );
 }
 
 /**

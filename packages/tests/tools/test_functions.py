@@ -200,11 +200,13 @@ class Functions:
         self.assertIn("must be", self.migrate(options={"sql_from_event": "false"}))
         self.assertEqual(self.migrate({"sql": ""}, options=options)["before"], 0)
 
-    def test_a_script_with_a_nul_is_refused_before_anything_runs(self):
-        script = "CREATE TABLE first ();\n\0CREATE TABLE second ()"
-        for error in self.migrate({"sql": script}), self.migrate(options={"sql": script}):
-            self.assertIn("nothing was migrated, because line 2 of your own SQL has a NUL", error)
-        self.assertEqual(self.migrate()["before"], 0)
+    def test_a_script_in_another_encoding_is_refused_before_anything_runs(self):
+        for encoding in "cp1252", "utf-16-le":
+            script = "CREATE TABLE first ();\n" + "SELECT 'Málaga'".encode(encoding).decode(errors="replace")
+            for error in self.migrate({"sql": script}), self.migrate(options={"sql": script}):
+                self.assertRegex(error, "nothing was migrated, because line 2 of your own SQL .* save the file as UTF-8")
+        self.assertIn("has a NUL", self.migrate({"sql": "SELECT 1;\0SELECT 2"}))
+        self.assertEqual(self.migrate({"sql": r"SELECT 'Málaga', U&'\FFFD'"})["before"], 0)
 
     def test_a_function_waits_for_a_database_that_wakes_up_and_a_command_does_not(self):
         endpoint = Endpoint(self)

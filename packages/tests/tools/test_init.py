@@ -13,6 +13,7 @@ from urllib.parse import unquote, urlsplit
 
 from support import ROOT
 from support.commands import INBOXCTL, command
+from support.commands import program as run_program
 
 PROGRAMS = ["node", "python", "inboxctl"]
 URL = "https://127.0.0.1/inbox.git"
@@ -55,6 +56,16 @@ class Case(unittest.TestCase):
 class EachProgram(Case):
     def test_the_bundle_has_todays_templates(self):
         subprocess.run([ROOT / "scripts/dev/bundle-init", "--check"], check=True)
+
+    def test_python_functions_load_whatever_the_scripts_encoding_and_the_migration_names_it(self):
+        folder = self.folder()
+        self.init("python", folder, "--from", URL)
+        for encoding in "utf-16", "cp1252":
+            (folder / "src/schema.sql").write_text("SELECT 'Málaga'", encoding)
+            code = "import operations; print('loaded'); operations.migrate({}, None)"
+            ran = run_program("psycopg", [sys.executable, "-Bc", code], cwd=folder / "src")
+            self.assertEqual(ran.stdout, "loaded\n", ran.stderr)
+            self.assertIn("save the file as UTF-8", ran.stderr)
 
     def test_a_clone_may_be_in_a_folder_with_any_name(self):
         clone = self.root / "Büro's [50%] (alt) #2 @home"

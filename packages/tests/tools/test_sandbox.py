@@ -46,7 +46,7 @@ class EachLanguage:
             outcomes.append(self.type("invoke", "saved.json").stdout)
         self.assertEqual(outcomes, ["m-é: processed\n", "m-é: duplicate skipped\n"])
         (self.folder / "saved.json").write_bytes(event.encode("latin-1"))
-        self.assertIn("UTF-8", self.type("invoke", "saved.json", code=3).stderr)
+        self.assertRegex(self.type("invoke", "saved.json", code=3).stderr, "convert it to UTF-8|'utf-8' codec can't decode")
 
     def test_control_characters_do_not_reach_the_terminal(self):
         event = (self.folder / "event.json").read_text().replace("m-1", r"m\u001b]0;title\u0007\u009b1")

@@ -15,11 +15,15 @@ SEARCH_MAX = 4
 
 
 def check_own_script(script: str) -> None:
-    """psycopg would drop everything after a NUL."""
-    if "\0" in script:
-        line = 1 + script.partition("\0")[0].count("\n")
+    """Refuses a script that was read from a file in another encoding.
+
+    A decoder replaces its invalid bytes with U+FFFD, which would be stored in place of the text, and psycopg drops what follows a NUL.
+    """
+    if found := re.search("[\0\ufffd]", script):
+        line = 1 + script.count("\n", 0, found.start())
         raise ValueError(
-            f"nothing was migrated, because line {line} of your own SQL has a NUL character; remove it, or save the file as UTF-8"
+            f"nothing was migrated, because line {line} of your own SQL has a NUL or a replacement character; save the file as UTF-8, "
+            r"or if you mean U+FFFD, write U&'\FFFD'"
         )
 
 
