@@ -91,12 +91,28 @@ BEGIN
     END IF;
 END $$;
 
--- Nothing calls these functions any more.
-DROP FUNCTION IF EXISTS lambda_inbox.take_due(text, bigint),
-    lambda_inbox.note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint),
-    lambda_inbox.find_attempt(text, text, text), lambda_inbox.prune_calls(text[], timestamptz, integer),
-    lambda_inbox.prune_results(text[], timestamptz, integer);
-
--- These functions now have more arguments, with defaults. If the old signatures remained, a call that omits those would be ambiguous.
-DROP FUNCTION IF EXISTS lambda_inbox.begin_call(text, text, text, uuid, float8, uuid), lambda_inbox.end_call(text, text, text, uuid, bytea),
-    lambda_inbox.resolve_call(uuid, boolean, text), lambda_inbox.replace_result(uuid, text, boolean, text);
+-- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
+DO $$
+DECLARE
+    obsolete regprocedure;
+BEGIN
+    FOR obsolete IN
+        SELECT to_regprocedure('lambda_inbox.' || signature) FROM unnest(ARRAY[
+            -- Nothing calls these any more.
+            'find_attempt(text, text, text)',
+            'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
+            'prune_calls(text[], timestamptz, integer)',
+            'prune_results(text[], timestamptz, integer)',
+            'take_due(text, bigint)',
+            -- These now have more arguments. A call that omits the optional ones would be ambiguous if both signatures existed.
+            'begin_call(text, text, text, uuid, float8, uuid)',
+            'end_call(text, text, text, uuid, bytea)',
+            'replace_result(uuid, text, boolean, text)',
+            'resolve_call(uuid, boolean, text)'
+        ]) AS signature
+    LOOP
+        IF obsolete IS NOT NULL THEN
+            EXECUTE 'DROP FUNCTION ' || obsolete;
+        END IF;
+    END LOOP;
+END $$;
