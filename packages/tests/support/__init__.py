@@ -191,7 +191,7 @@ def sqs_cases(language):
 class PgBouncer:
     """A pooler in transaction mode, with fewer connections to the server than clients may open. It tracks no prepared statements."""
 
-    def __init__(self, database):
+    def __init__(self, database, setting=""):
         program = find_program("pgbouncer")
         port = free_port()
         server = urlsplit(database.url)
@@ -213,6 +213,7 @@ class PgBouncer:
             pool_mode = transaction
             default_pool_size = 3
             {tracking}
+            {setting}
             """
         )
         user = []

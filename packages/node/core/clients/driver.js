@@ -79,13 +79,22 @@ const { RESERVE_MS } = require('../record/messages');
 /** With `join`, this savepoint follows the claim if the last handler began with one, so that the next need not wait for it. */
 const FIRST_SAVEPOINT = 'inbox_joined_first';
 
+/**
+ * Releases a handler's session locks. It follows the COMMIT or ROLLBACK without a pause between transactions, in which a pooler could
+ * switch sessions. Other handlers don't get it, because the application may hold a lock of its own there. Prisma cannot read `void`.
+ */
+const UNLOCK = 'SELECT CAST(pg_advisory_unlock_all() AS text)';
+
 /** The ORM has not taken its connection, or begun its transaction, in the way that we know. No handler has run. */
 class NotLent extends Error {}
 
-/** Rolls back and releases the connection, or closes it if that takes too long. @type {(connection?: Connection) => Promise<void>} */
-async function rollBack(connection) {
+/**
+ * Rolls back and releases the connection, or closes it if that takes too long.
+ * @type {(connection?: Connection, hasSessionLock?: boolean) => Promise<void>}
+ */
+async function rollBack(connection, hasSessionLock) {
   if (!connection) return;
-  const rolledBack = connection.run('ROLLBACK').then(() => connection.afterRollback?.());
+  const rolledBack = connection.run(hasSessionLock ? `ROLLBACK; ${UNLOCK}` : 'ROLLBACK').then(() => connection.afterRollback?.());
   await within(RESERVE_MS / 4, rolledBack).then(connection.release, connection.discard);
 }
 
@@ -132,4 +141,4 @@ function mayBeStaleStatement(error, isReused = true) {
   return ['26000', '42P05', 'XX000', '42704', '42804', '42846', '42883'].includes(error?.code);
 }
 
-module.exports = { FIRST_SAVEPOINT, NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement, renew, rollBack };
+module.exports = { FIRST_SAVEPOINT, NotLent, UNLOCK, hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement, renew, rollBack };

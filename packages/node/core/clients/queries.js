@@ -5,7 +5,7 @@
 const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
 const { nextTurn } = require('../ground/deadline');
 const { Violation, reason } = require('../ground/errors');
-const { mayWrite, statementsOf } = require('./statement');
+const { codeIn, mayWrite, statementsOf } = require('./statement');
 
 /** @typedef {Set<Promise<void>>} Scope A transaction, as the set of its nested ones that have not ended. */
 
@@ -28,6 +28,9 @@ const AWAIT = 'await each query, and use for...of instead of forEach(async ...)'
 const UNDONE =
   'the rollback of a nested transaction has also undone other work that the handler ran concurrently: await each nested transaction ' +
   'before you continue';
+const EARLY_UNLOCK =
+  'the handler released an advisory lock before its message had committed, so the next holder could read outdated rows: take the lock ' +
+  'with pg_advisory_xact_lock or pg_try_advisory_xact_lock, and remove the unlock';
 
 class Queries {
   /** @type {Set<Promise<void>>} */
@@ -48,12 +51,15 @@ class Queries {
   #fault;
   /** What may be a fault. @type {string | undefined} */
   doubt;
+  /** Whether the handler has asked for a session-level advisory lock, which neither COMMIT nor ROLLBACK releases. */
+  hasSessionLock = false;
   /** Is told of a query that was refused, because the transaction had ended. */
   onLate = () => {};
 
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
     if (this.#stage === 'draining') this.#fault ??= `the handler returned, but its work on tx went on running: ${AWAIT}`;
+    if (/advisory/i.test(sql)) this.#noteLocks(codeIn(sql));
     const statements = this.#savepoints.size || /savepoint/i.test(sql) ? statementsOf(sql) : [];
     const begun = statements.flatMap((statement) => this.#read(statement) ?? []);
     if (begun.length) this.#beginning = begun;
@@ -133,6 +139,14 @@ class Queries {
     this.#stage = 'draining';
     while (!this.isIdle) await Promise.all([...this.#queries, ...this.#other]).then(nextTurn);
     if (this.#fault) throw new Violation(this.#fault);
+  }
+
+  /** The unlock is still sent, because an error in a `finally` block would hide the handler's own. @param {string} code */
+  #noteLocks(code) {
+    this.hasSessionLock ||= /\bpg_(try_)?advisory_lock(_shared)?\s*\(/i.test(code);
+    // Without a lock, pg_advisory_unlock_all is only a precaution.
+    const unlock = this.hasSessionLock ? /\bpg_advisory_unlock(_shared|_all)?\s*\(/i : /\bpg_advisory_unlock(_shared)?\s*\(/i;
+    if (unlock.test(code)) this.#fault ??= EARLY_UNLOCK;
   }
 
   #around() {

@@ -33,9 +33,19 @@ function statementsOf(sql) {
     .filter(({ words }) => words);
 }
 
+/** @type {(statement: Statement) => string} */
+const blockBodyOf = ({ sql, words }) => (BLOCK.test(words) && /(\$\w*\$)(.*?)\1/s.exec(sql)?.[2]) || '';
+
+/** The words of all statements, including those in DO blocks. @type {(sql: string) => string} */
+const codeIn = (sql) =>
+  statementsOf(sql)
+    .map((statement) => `${statement.words} ${withoutQuotedText(blockBodyOf(statement))}`)
+    .join('; ');
+
 /** @type {(statement: Statement) => { verb: string, table: string }[]} */
-function writesOf({ sql, words }) {
-  const body = BLOCK.test(words) && /(\$\w*\$)(.*?)\1/s.exec(sql)?.[2];
+function writesOf(statement) {
+  const { words } = statement;
+  const body = blockBodyOf(statement);
   const found = body
     ? statementsOf(body).flatMap((it) => [...it.words.matchAll(WRITE_IN_BLOCK)])
     : words.matchAll(/^with\b/i.test(words) ? WRITE_IN_WITH : WRITE);
@@ -72,4 +82,4 @@ const mayWrite = (statement) => writesOf(statement).length > 0 || /^select\b(?!.
 /** The SQL in the arguments of node-postgres's `query`. @type {(args: any[]) => string} */
 const sqlIn = ([query]) => String(query?.text ?? query);
 
-module.exports = { mayWrite, sqlIn, statementsOf, tablesIn, withoutQuotedText, writeIn, writesOf };
+module.exports = { codeIn, mayWrite, sqlIn, statementsOf, tablesIn, withoutQuotedText, writeIn, writesOf };

@@ -2,6 +2,7 @@
 
 // Runs messages on a client that sends BEGIN and COMMIT itself.
 
+const { UNLOCK } = require('../clients/driver');
 const { endAborted } = require('../clients/own');
 const { first } = require('../ground/sql');
 const { actionOf } = require('../outcome/actions');
@@ -51,12 +52,16 @@ function adapterWorker(adapter, invocation, handler) {
           steps.claimed(id);
           await steps.handle(tx, queries, fence);
         };
+        /** The client then ends an empty transaction. @param {'COMMIT' | 'ROLLBACK'} end */
+        const endAndUnlock = (end) => Promise.resolve(adapter.query(`${end} AND CHAIN`, tx)).finally(() => adapter.query(UNLOCK, tx));
         try {
           await Promise.race([handle(), discarded]);
           steps.proven(first(await adapter.query(steps.beginCommit(), tx)));
+          if (steps.hasSessionLock) await endAndUnlock('COMMIT');
         } catch (error) {
           // If its ROLLBACK fails too, an ORM may report only that.
           failure = { error };
+          if (steps.hasSessionLock) await endAndUnlock('ROLLBACK').catch(discard);
           throw error;
         } finally {
           giveUp = () => {};

@@ -3,7 +3,7 @@
 // Runs messages on a connection that we hold. BEGIN goes with the claim, and the proof and the COMMIT go with the next message's claim.
 // If that query fails and the driver cannot tell which part did, the table is asked.
 
-const { FIRST_SAVEPOINT, hasEnded, renew, rollBack } = require('../clients/driver');
+const { FIRST_SAVEPOINT, UNLOCK, hasEnded, renew, rollBack } = require('../clients/driver');
 const { isDisconnect } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { isPlain } = require('../key/key');
@@ -89,7 +89,7 @@ class Transaction {
     await steps.supervise(limit, this.#work(limit, next), () =>
       steps.attempt.stage === 'opening' ? this.#renew() : this.#take()?.discard(),
     );
-    await rollBack(this.#take());
+    await rollBack(this.#take(), steps.hasSessionLock);
     await steps.finish();
     return this.#following;
   }
@@ -109,7 +109,7 @@ class Transaction {
     await this.#connection?.lend({
       handle: (...lent) => steps.handle(...lent),
       commit,
-      rollBack: () => rollBack(this.#take()),
+      rollBack: () => rollBack(this.#take(), steps.hasSessionLock),
       timeoutMs: Math.ceil(transactionMsOf(steps.invocation, steps.handler, limit)),
       hasSavepoint: sendsSavepoint(steps.handler),
       hooks,
@@ -139,7 +139,8 @@ class Transaction {
     const proof = steps.beginCommit();
     const following = connection.isStale?.() ? undefined : chainable(next());
     const claim = following ? `; ${this.#beginSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
-    const rows = await connection.run(`${proof}; COMMIT${claim}`).catch((error) => {
+    const unlock = steps.hasSessionLock ? `COMMIT AND CHAIN; ${UNLOCK}; ` : '';
+    const rows = await connection.run(`${proof}; ${unlock}COMMIT${claim}`).catch((error) => {
       if (!connection.hasCommitted?.()) throw error;
     });
     // We have stopped waiting, and have given the connection up.
@@ -147,7 +148,7 @@ class Transaction {
     steps.committed();
     if (!rows) return rollBack(connection);
     steps.proven(first(rows[0]));
-    if (following) this.#following = { message: following.message, connection, id: first(rows[1]) };
+    if (following) this.#following = { message: following.message, connection, id: first(rows.at(-1)) };
     else connection.release();
   }
 

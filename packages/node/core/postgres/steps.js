@@ -57,6 +57,8 @@ class Steps {
   #transactionId = '';
   /** @type {InstanceType<typeof Run> | undefined} */
   #run;
+  /** @type {Parameters<Handle>[1]} */
+  #queries;
   #isRetry = false;
   #began = clock.now();
   #ends;
@@ -112,6 +114,7 @@ class Steps {
     if (!message.isIgnored && !attempt.wasStopped) {
       this.#run = new Run(handler, this.invocation, message.record.messageId, () => this.#ends - clock.now());
       this.#run.callScope = message.found?.scopeFromMessage;
+      this.#queries = lent[1];
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);
     }
@@ -135,6 +138,10 @@ class Steps {
         this.logHook(error);
       }
     }
+  }
+
+  get hasSessionLock() {
+    return Boolean(this.#queries?.hasSessionLock);
   }
 
   /** Whether a joined handler has left work that needs a connection of the pool before the next message. */

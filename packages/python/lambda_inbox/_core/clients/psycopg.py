@@ -7,6 +7,7 @@ import os
 import socket
 from contextlib import suppress
 from functools import partial
+from inspect import getgeneratorlocals, isgenerator
 from typing import Any
 
 from psycopg import pq, rows
@@ -14,6 +15,7 @@ from psycopg import pq, rows
 from ..ground.deadline import postponed
 from ..ground.driver import PSYCOPG_ACTIVE, _first, _value, close_now, is_a, shut_socket, unwrapped
 from ..ground.errors import Unusable
+from ..ground.statement import text_of
 from .base import CLOSE, TRIES_MAX, Client, GiveBack, Link, PlainLink, replaced
 from .lent import LentConnection
 from .loan import Loan
@@ -83,17 +85,19 @@ class PsycopgLink(PlainLink):
     async def script(self, sql: str) -> bool:
         return bool((await self._execute(sql)).rowcount > 0)
 
-    async def roll_back(self) -> None:
+    async def _send_rollback(self) -> None:
         # A thread's last query may not have been sent yet, and this waits for the lock.
         await _value(self._connection.rollback())
 
     def fence(self, loan: Loan) -> Any:
         connection, kind, new_cursor = self._connection, type(self._connection), self._connection.cursor
 
-        def wait(*arguments: Any, **options: Any) -> Any:
-            """Each query passes here, while it has the connection's lock."""
+        def wait(gen: Any, *arguments: Any, **options: Any) -> Any:
+            """Each query passes here, while it has the connection's lock. `gen` will send it, whatever the class of its cursor."""
             loan.current().check()
-            return kind.wait(connection, *arguments, **options)
+            if isgenerator(gen) and (query := getgeneratorlocals(gen).get("query")):
+                loan.current().session_use.see(text_of(query, connection))
+            return kind.wait(connection, gen, *arguments, **options)
 
         def cursor(*arguments: Any, **options: Any) -> Any:
             made = new_cursor(*arguments, **options)

@@ -12,6 +12,7 @@ from weakref import WeakKeyDictionary
 from ..ground.deadline import Stopped
 from ..ground.driver import _first, _value, shut_socket
 from ..ground.errors import Unconfirmed
+from ..ground.statement import sql_of_call
 from .base import Client, GiveBack, Link, PlainLink
 from .lent import LentConnection
 from .loan import Loan
@@ -94,7 +95,7 @@ class Psycopg2Link(PlainLink):
         with self._confirmed():
             self._connection.commit()
 
-    async def roll_back(self) -> None:
+    async def _send_rollback(self) -> None:
         with self._lock:
             self._connection.rollback()
 
@@ -162,6 +163,7 @@ def _fenced(kind: Any) -> Any:
             lock, loan = cursor._inbox
             with lock:
                 loan.current().check()
+                loan.current().session_use.see(sql_of_call(cursor, name, arguments, options))
                 return getattr(kind, name)(cursor, *arguments, **options)
 
         return query

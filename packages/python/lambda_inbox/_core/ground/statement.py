@@ -54,6 +54,11 @@ def statements_of(sql: str) -> list[str]:
     return [it.strip() for it in re.sub(rf'(?s){COMMENT}|{STRING}|"[^"]*"', blank, sql).split(";") if it.strip()]
 
 
+def code_in(sql: str) -> list[str]:
+    """Like `statements_of`, and also the statements in DO blocks."""
+    return [statement for code in (sql, *(body for _, body in re.findall(BLOCK, sql))) for statement in statements_of(code)]
+
+
 def masked(sql: str) -> str:
     """SQL of the same length, in which comments are spaces, and no string or quoted name contains SQL's punctuation."""
 
