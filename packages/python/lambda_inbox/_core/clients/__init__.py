@@ -79,12 +79,12 @@ class Connecting(Client):
         if self._pool:
             return await self._pool.open()
         if self._idle:
-            return link_of(self._idle.pop(), self._keep)
+            return self._link(self._idle.pop())
         if is_connection(made := await self._make()):
             # The user's function may have run SET after connecting.
             if hasattr(made, "commit"):
                 await _value(made.commit())
-            return link_of(made, self._keep)
+            return self._link(made)
         self._pool = client_of(made)
         self.size, self.tries, self.shared = self._pool.size, self._pool.tries, self._pool.shared
         return await self._pool.open()
@@ -113,6 +113,11 @@ class Connecting(Client):
         if is_connection(made):
             self._connections.add(made)
         return made
+
+    def _link(self, connection: Any) -> Link:
+        link = link_of(connection, self._keep)
+        link.is_unpooled = True
+        return link
 
     def _keep(self, connection: Any, is_usable: bool) -> None:
         if is_usable:

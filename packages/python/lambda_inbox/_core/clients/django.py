@@ -21,7 +21,8 @@ from .loan import Commit, Loan
 # The methods by which `atomic` reaches the driver.
 MUTED = ("_set_autocommit", "_commit", "_rollback")
 
-# They do nothing while a handler runs. close_old_connections() calls the second, which takes a connection in `atomic` for broken.
+# They do not close the connection while a handler runs. close_old_connections() calls the second, which takes a
+# connection in `atomic` for broken.
 KEPT_OPEN = ("_close", "close_if_unusable_or_obsolete")
 
 # Whether this version has the private methods that we need to hold its connection.
@@ -129,6 +130,12 @@ async def discard_unfinished() -> None:
                 _close(it)
 
 
+def postpone_close(loan: Loan, is_forced: bool = False) -> None:
+    """If Django would have closed the connection, the inbox does so after the message, unless the session is as clean as a new one."""
+    if (is_forced or loan.tx.settings_dict["CONN_MAX_AGE"] == 0) and not getattr(loan.tx, "pool", None):
+        loan.session_use.expects_new_session = True
+
+
 def _close(connection: Any) -> None:
     # A stop may have landed before they were put back.
     for name in (*MUTED, *KEPT_OPEN, "commit", "rollback"):
@@ -158,7 +165,7 @@ class AtomicLoan(Loan):
             return execute(*query)
 
         # After close() the message fails, and we close the connection.
-        kept_open = dict.fromkeys(KEPT_OPEN, lambda: None)
+        kept_open = {"_close": lambda: None, "close_if_unusable_or_obsolete": partial(postpone_close, self)}
         with replaced(self.tx, commit=self.refuse, rollback=self.refuse, **kept_open), self.tx.execute_wrapper(check):
             yield
 

@@ -18,15 +18,32 @@ EARLY_UNLOCK = (
 # Other handlers don't get it, because the application may hold a lock of its own there.
 UNLOCK = "SELECT pg_advisory_unlock_all()"
 
+# A call's arguments, with up to two levels of nested parentheses.
+ARGUMENTS = r"(?:[^()]|\((?:[^()]|\([^()]*\))*\))*"
+LASTING_SETTING = rf"(?:^|\b(?:begin|then)\s+)(?:re)?set\s+(?!\s|local\s|transaction\s|constraints\s)|\bset_config\s*\((?!{ARGUMENTS},\s*true\s*\))"
+TEMPORARY_OBJECT = r"\b(?:create|replace|(?<!insert\s)into)\s+(?:(?:global|local)\s+)?temp(?:orary)?\s|^create\s[\w\s]*\spg_temp\."
+OTHER_STATE = r"^(?:prepare|deallocate|listen|discard)\s|^declare\s.*\swith\s+hold\s"
+LASTING = rf"(?s){LASTING_SETTING}|(?:{TEMPORARY_OBJECT})(?!.*\bon\s+commit\s+drop\b)|{OTHER_STATE}"
+
+# Most queries start with one of these verbs and contain none of these hints, so they need no parsing.
+PLAIN_VERBS = ("select", "insert", "update", "delete", "with")
+HINTS = (";", "advisory", "set_config", "temp")
+
 
 class SessionUse:
     has_lock = False
     has_unlocked = False
+    # Whether the session has settings, temporary tables or other state that a new one would lack.
+    has_changed = False
+    # Whether the handler's code would have had a new connection for each message without the inbox.
+    expects_new_session = False
 
     def see(self, sql: str) -> None:
-        if "advisory" not in sql.lower():
+        sql = sql.lower()
+        if sql.lstrip().startswith(PLAIN_VERBS) and not any(hint in sql for hint in HINTS):
             return
-        for statement in code_in(sql.lower()):
+        for statement in code_in(sql):
+            self.has_changed |= bool(re.search(LASTING, statement))
             self.has_lock |= bool(re.search(r'\bpg_(try_)?advisory_lock(_shared)?"?\s*\(', statement))
             # Without a lock, pg_advisory_unlock_all is only a precaution.
             suffixes = "_shared|_all" if self.has_lock else "_shared"

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from ...ground.errors import BoundaryViolation
 from ..base import PlainLink, replaced
+from ..django import postpone_close
 from ..loan import Commit
 from .loan import JoinedLoan
 
@@ -20,7 +22,7 @@ class JoinedDjangoLoan(JoinedLoan):
     async def start(self, connection: Any) -> None:
         self.lent = connection
         self.fences.enter_context(replaced(self.tx, on_commit=self._on_commit, run_and_clear_commit_hooks=self._keep_hooks))
-        self.fences.enter_context(replaced(self.tx, close=self._check_block, close_if_unusable_or_obsolete=lambda: None))
+        self.fences.enter_context(replaced(self.tx, close=self._close, close_if_unusable_or_obsolete=partial(postpone_close, self)))
         self.fences.enter_context(replaced(self.tx, connection=self.new_proxy()))
 
     async def commit(self, send: Commit, has_hooks: bool = False) -> None:
@@ -54,6 +56,10 @@ class JoinedDjangoLoan(JoinedLoan):
         if self.tx.run_on_commit:
             self._hooks.append(self.tx.run_on_commit)
         self.tx.run_on_commit = []
+
+    def _close(self) -> None:
+        self._check_block()
+        postpone_close(self, is_forced=True)
 
     def _check_block(self) -> None:
         if self.tx.in_atomic_block or not self.tx.autocommit:
