@@ -20,6 +20,9 @@ export interface Adapter<Tx> {
  * Notes on individual clients:
  * - postgres.js 3 can reconnect in the middle of a transaction and commit the rest without the key, even behind an adapter.
  * - If a node-postgres pool has an `acquire` or `release` listener, as with OpenTelemetry, each message takes one more round trip.
+ * - A pool's `maxUses` counts messages, so `maxUses: 1` gives each message a new session.
+ * - The inbox recognizes a session-level advisory lock by the SQL on `tx`. It can neither release one nor detect an early unlock inside an
+ *   SQL function, or with adapters, other drivers, and a wrapped `transaction` of Drizzle on postgres.js.
  * - In pg-promise 10, two concurrent nested transactions fail the message. Kysely 0.24 ignores the `pool` option. `join` rejects Sequelize
  *   7, and 6.17 or earlier. Sequelize sends `SET` when it connects, which makes RDS Proxy pin the session.
  * - If a logged stack lacks your handler's line, set `Error.stackTraceLimit = 20`. Knex needs `asyncStackTraces`, and pg-promise never has

@@ -60,7 +60,7 @@ const { RESERVE_MS } = require('../record/messages');
  * @property {() => boolean} [hasCommitted] Whether a COMMIT in that query has succeeded, also if a later statement has failed.
  * @property {() => Promise<void>} [afterRollback] Call it between a ROLLBACK and the release.
  * @property {(loan: Loan) => Promise<void>} lend Makes a `tx` for the open transaction, and calls `handle` and then `commit`.
- * @property {() => boolean} [isStale] Whether a migration may have made its prepared statements stale. `release` then closes it.
+ * @property {() => boolean} [isStale] Whether it has reached `maxUses`, or may have outdated prepared statements. `release` then closes it.
  * @property {() => void} release Gives it back to the pool. No transaction is open.
  * @property {() => void} discard Closes it.
  */
@@ -141,4 +141,15 @@ function mayBeStaleStatement(error, isReused = true) {
   return ['26000', '42P05', 'XX000', '42704', '42804', '42846', '42883'].includes(error?.code);
 }
 
-module.exports = { FIRST_SAVEPOINT, NotLent, UNLOCK, hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement, renew, rollBack };
+module.exports = {
+  FIRST_SAVEPOINT,
+  NotLent,
+  UNLOCK,
+  hasEnded,
+  isCancelledWait,
+  isOurs,
+  lacksStandby,
+  mayBeStaleStatement,
+  renew,
+  rollBack,
+};

@@ -7,7 +7,9 @@ const { listenToServer } = require('./patches');
 const { Queries } = require('./queries');
 const { sqlIn } = require('./statement');
 
-/** @typedef {{ isIdle: boolean, isUsable: boolean, hasCommitted: boolean, lacksStandby: boolean, isStale?: boolean }} Session */
+/**
+ * @typedef {{ isIdle: boolean, isUsable: boolean, hasCommitted: boolean, lacksStandby: boolean, uses: number, isStale?: boolean }} Session
+ */
 
 /** @type {WeakMap<object, Session>} */
 const sessions = new WeakMap();
@@ -17,7 +19,7 @@ const sessions = new WeakMap();
  * @type {(client: any) => Session}
  */
 function sessionOf(client) {
-  const session = sessions.get(client) ?? { isIdle: false, isUsable: false, hasCommitted: false, lacksStandby: false };
+  const session = sessions.get(client) ?? { isIdle: false, isUsable: false, hasCommitted: false, lacksStandby: false, uses: 0 };
   if (sessions.has(client)) return session;
   sessions.set(client, session);
   listenToServer(client, {

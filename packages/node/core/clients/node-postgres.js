@@ -22,16 +22,16 @@ function nodePostgres(pool, lend = lendToHandler) {
     needsItBack: () => hasListeners(pool),
     async connect() {
       const client = await pool.connect();
-      return hold(client, (closes) => client.release(closes), lend);
+      return hold(client, (closes) => client.release(closes), lend, pool.options?.maxUses);
     },
   };
 }
 
 /**
- * Makes a connection of a client that we have taken from any pool.
- * @type {(client: any, giveBack: (closes: boolean) => unknown, lend: Lend) => Connection}
+ * Makes a connection of a client that we have taken from any pool. The pool counts a whole batch as one use, so we count the messages.
+ * @type {(client: any, giveBack: (closes: boolean) => unknown, lend: Lend, maxUses?: number) => Connection}
  */
-function hold(client, giveBack, lend) {
+function hold(client, giveBack, lend, maxUses) {
   const session = sessionOf(client);
   /** @type {InstanceType<typeof Fence> | undefined} */
   let fence;
@@ -48,7 +48,12 @@ function hold(client, giveBack, lend) {
     },
     afterRollback: async () => fence?.afterRollback?.(send),
     hasCommitted: () => session.hasCommitted && !session.lacksStandby,
-    lend: (loan) => lend((fence = new Fence(client, loan.hasSavepoint)), loan),
+    lend(loan) {
+      session.uses += 1;
+      if (maxUses && session.uses >= maxUses) session.isStale = true;
+      fence = new Fence(client, loan.hasSavepoint);
+      return lend(fence, loan);
+    },
     isStale: () => Boolean(session.isStale),
     release: () => void giveBack(Boolean(session.isStale)),
     discard() {

@@ -51,7 +51,7 @@ function knex(db) {
         if (closes) client.__knex__disposed = 'closed by lambda-inbox';
         return pool.releaseConnection(client);
       };
-      return hold(client, giveBack, lend);
+      return hold(client, giveBack, lend, pool.config.connectionPool?.options?.maxUses);
     },
   };
 }

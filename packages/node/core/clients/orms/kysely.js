@@ -42,7 +42,7 @@ function kysely(db, pool) {
       isInitialized ||= await db.connection().execute(async () => true);
       const { client, bound, hasSentQueries } = await reserve(db, pool);
       hasSetupQueries = hasSentQueries;
-      return holdBound(client, bound);
+      return holdBound(client, bound, pool.options?.maxUses);
     },
   };
 }
@@ -91,8 +91,8 @@ function reserve(db, pool) {
   });
 }
 
-/** @type {(client: any, bound: any) => import('../driver.js').Connection} */
-function holdBound(client, bound) {
+/** @type {(client: any, bound: any, maxUses?: number) => import('../driver.js').Connection} */
+function holdBound(client, bound, maxUses) {
   let restore = () => {};
   const lend = lendToOrm((view, work, loan) => {
     restore = redirectQueries(client, view.query);
@@ -103,7 +103,7 @@ function holdBound(client, bound) {
     restore();
     client.release(closes);
   };
-  return hold(client, giveBack, lend);
+  return hold(client, giveBack, lend, maxUses);
 }
 
 /** Replaces the client's `query` until the returned function is called. @type {(client: any, query: unknown) => () => void} */

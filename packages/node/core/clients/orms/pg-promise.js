@@ -31,7 +31,7 @@ function pgPromise(db) {
     // Unlike the pool's, this `connect` sets the option `schema`, and tells the user's listeners of a new connection.
     async connect() {
       const { client, done } = await db.connect();
-      return hold(client, done, lend);
+      return hold(client, done, lend, db.$pool.options?.maxUses);
     },
   };
 }

@@ -76,7 +76,9 @@ function sequelize(db) {
     async connect() {
       const manager = db.connectionManager;
       const client = await manager.getConnection({});
-      return hold(client, (closes) => (closes ? manager.destroyConnection(client) : manager.releaseConnection(client)), lend);
+      /** @param {boolean} closes */
+      const giveBack = (closes) => (closes ? manager.destroyConnection(client) : manager.releaseConnection(client));
+      return hold(client, giveBack, lend, pool().maxUsesPerResource);
     },
   };
 }

@@ -60,7 +60,7 @@ function typeorm(source) {
     idle: () => source.driver.master?.idleCount ?? 0,
     async connect() {
       const [client, giveBack] = await (await ready()).driver.obtainMasterConnection();
-      return hold(client, giveBack, lend);
+      return hold(client, giveBack, lend, source.driver.master?.options?.maxUses);
     },
   };
 }
