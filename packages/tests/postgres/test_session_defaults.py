@@ -40,6 +40,17 @@ class EveryClient(WithDefaults):
                 self.assert_back(function, [record], [], form=form, options=remedy)
             self.assert_booked(function, *good, *late)
 
+    @for_each
+    def test_reset_all_commits_unless_the_handler_has_also_begun_another_transaction(self, function):
+        for form in "short", "bulk":
+            function.forget()
+            good = [runs("RESET ALL"), message()]
+            bad = runs(
+                "ROLLBACK AND CHAIN", "SELECT count(*) FROM lambda_inbox.inbox", "INSERT INTO effect VALUES ('keyless')", "RESET ALL"
+            )
+            self.assert_back(function, [good[0], bad, good[1]], [bad], form=form)
+            self.assert_booked(function, *good)
+
 
 class EveryForm(WithDefaults):
     @for_each

@@ -10,7 +10,8 @@ from asyncpg.connection import _ConnectionProxy
 
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation
-from .base import CLOSE, Client, GiveBack, Link, PlainLink
+from ..ground.sql import _schema
+from .base import CLAIMED_ID, CLOSE, Client, GiveBack, Link, PlainLink
 from .lent import Lent, LentConnection
 from .loan import Loan
 from .standby import on_asyncpg
@@ -75,9 +76,17 @@ class AsyncpgLink(PlainLink):
             # Behind a pooler, a name could lead to another client's statement.
             return await (await self._connection.prepare(sql, name="")).fetchval()
 
-    async def script(self, sql: str) -> bool:
+    async def script(self, sql: str) -> Any:
         with on_asyncpg(self._connection):
-            return bool(await self._connection.execute(sql) == "SELECT 1")
+            return await self._connection.execute(sql)
+
+    async def _send_claim(self, before: str, claim: str) -> str | None:
+        """asyncpg returns no rows for several statements, so the proof recognizes the transaction by the claim's setting. After a
+        handler's RESET ALL, it goes by the claim's lock on the table, which is slower to read."""
+        if await self.script(f"{before}SELECT 1 WHERE {claim} IS NOT NULL") != "SELECT 1":
+            return None
+        lock = f"pid = pg_backend_pid() AND relation = CAST('{_schema()}.inbox' AS regclass) AND mode = 'RowExclusiveLock'"
+        return f"coalesce({CLAIMED_ID}, (SELECT CAST(pg_current_xact_id_if_assigned() AS text) FROM pg_locks WHERE {lock}))"
 
     def fence(self, loan: Loan) -> Any:
         connection = self._connection

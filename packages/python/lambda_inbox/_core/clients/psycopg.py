@@ -82,8 +82,8 @@ class PsycopgLink(PlainLink):
     async def run(self, sql: str) -> Any:
         return await _first(await self._execute(sql))
 
-    async def script(self, sql: str) -> bool:
-        return bool((await self._execute(sql)).rowcount > 0)
+    async def script(self, sql: str) -> None:
+        await self._execute(sql)
 
     async def _send_rollback(self) -> None:
         # A thread's last query may not have been sent yet, and this waits for the lock.
@@ -95,8 +95,9 @@ class PsycopgLink(PlainLink):
         def wait(gen: Any, *arguments: Any, **options: Any) -> Any:
             """Each query passes here, while it has the connection's lock. `gen` will send it, whatever the class of its cursor."""
             loan.current().check()
-            if isgenerator(gen) and (query := getgeneratorlocals(gen).get("query")):
-                loan.current().session_use.see(text_of(query, connection))
+            if isgenerator(gen) and "query" in (given := getgeneratorlocals(gen)):
+                # The cursor may have adapters of its own for the literals in composed SQL.
+                loan.current().session_use.see(text_of(given["query"], given.get("self", connection)))
             return kind.wait(connection, gen, *arguments, **options)
 
         def cursor(*arguments: Any, **options: Any) -> Any:

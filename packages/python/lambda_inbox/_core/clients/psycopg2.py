@@ -80,8 +80,8 @@ class Psycopg2Link(PlainLink):
     async def run(self, sql: str) -> Any:
         return await _first(self._execute(sql))
 
-    async def script(self, sql: str) -> bool:
-        return bool(self._execute(sql).rowcount > 0)
+    async def script(self, sql: str) -> None:
+        self._execute(sql)
 
     def opening(self, level: str | None) -> str:
         if not self.is_idle():
