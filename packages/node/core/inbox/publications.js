@@ -65,6 +65,7 @@ class Publications {
       return this.outbox.publish(run, destination, body, options, own?.trace);
     };
     if (!own) return store();
+    own.run.hasPublished = true;
     const stored = new Watched((resolve) => resolve(store()));
     // If nobody awaits it, its error fails the message and must not end the process.
     Promise.prototype.then.call(stored, undefined, () => {

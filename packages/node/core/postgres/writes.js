@@ -48,8 +48,10 @@ class Writes {
   /** @type {(answer: unknown, isRetry: boolean, run: InstanceType<typeof Run>) => void} */
   note(answer, isRetry, run) {
     const { consumer, log, joins } = run.rules;
+    // The proof ignores the outbox.
+    const hasWritten = answer === 'wrote' || run.hasPublished;
     // A write outside of `tx` has had its own warning.
-    const isIdle = answer === 'nothing' && !run.hasWrittenOutside;
+    const isIdle = answer === 'nothing' && !hasWritten && !run.hasWrittenOutside;
     if (isIdle && isRetry) {
       if (!warnedOfRetry.has(consumer)) log('warn', RETRY, { message_id: run.messageId });
       warnedOfRetry.add(consumer);
@@ -58,7 +60,7 @@ class Writes {
     if (answer === 'proven' || isRetry) return;
     if (isIdle && !this.#sampled) log('warn', joins ? NOTHING_JOINED : NOTHING, { message_id: run.messageId });
     this.#sampled += 1;
-    this.#wrote += Number(answer === 'wrote');
+    this.#wrote += Number(hasWritten);
   }
 }
 
