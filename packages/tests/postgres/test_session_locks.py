@@ -49,6 +49,7 @@ class EveryClient(SideBySide):
         records = [
             runs(call("pg_advisory_unlock_all()"), call("pg_try_advisory_xact_lock(62)")),
             runs("SELECT 'pg_advisory_unlock(62)' /* replaces pg_advisory_unlock(62) */"),
+            runs("SELECT 'a quoted script; DO $$ BEGIN PERFORM pg_advisory_unlock(62); END $$'"),
         ]
         self.assert_back(function, records, [])
         self.assert_booked(function, *records)

@@ -7,6 +7,8 @@ from functools import partial
 import asyncpg
 import psycopg
 import psycopg2
+from psycopg.adapt import Dumper
+from psycopg.sql import SQL
 from python.existing import Existing, put, run
 from python.short_clients import Django
 from support import record
@@ -84,6 +86,22 @@ class NewSessions(Existing):
 
         for connect in self.connectors():
             self.assertEqual(self.handle(connect, handler, record("0"), record("1")).outcomes, ["failed", "processed"])
+
+    def test_composed_sql_is_read_with_the_adapters_of_its_cursor(self):
+        class Region:
+            pass
+
+        class RegionDumper(Dumper):
+            def dump(self, region):
+                return b"west"
+
+        def handler(message, tx):
+            cursor = psycopg.ClientCursor(tx)
+            cursor.adapters.register_dumper(Region, RegionDumper)
+            cursor.execute(SQL("SET shop.region = {}").format(Region()))
+            cursor.execute(SESSION)
+
+        self.assertEqual(self.sessions_of_two(self.connecting(), handler), 2)
 
     def test_a_pool_keeps_its_session(self):
         def handler(message, tx):

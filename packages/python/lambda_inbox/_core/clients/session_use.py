@@ -1,7 +1,7 @@
 """Finds the statements whose effect outlasts a handler's transaction. We cannot see into a function or a trigger.
 
-The server cannot tell us instead: an unlock leaves no trace, and pg_settings omits custom settings. Resetting the session after each message
-would undo the setup of the user's connect function, and make RDS Proxy pin the session."""
+The server cannot tell us instead: an unlock leaves no trace, and pg_settings omits custom settings. Resetting the session after each
+message would undo the setup of the user's connect function, and make RDS Proxy pin the session."""
 
 from __future__ import annotations
 
@@ -18,9 +18,12 @@ EARLY_UNLOCK = (
 # Other handlers don't get it, because the application may hold a lock of its own there.
 UNLOCK = "SELECT pg_advisory_unlock_all()"
 
+# These patterns match a lowercase statement without its comments and strings.
 # A call's arguments, with up to two levels of nested parentheses.
 ARGUMENTS = r"(?:[^()]|\((?:[^()]|\([^()]*\))*\))*"
-LASTING_SETTING = rf"(?:^|\b(?:begin|then)\s+)(?:re)?set\s+(?!\s|local\s|transaction\s|constraints\s)|\bset_config\s*\((?!{ARGUMENTS},\s*true\s*\))"
+LASTING_SETTING = (
+    rf"(?:^|\b(?:begin|then)\s+)(?:re)?set\s+(?!\s|local\s|transaction\s|constraints\s)|\bset_config\s*\((?!{ARGUMENTS},\s*true\s*\))"
+)
 TEMPORARY_OBJECT = r"\b(?:create|replace|(?<!insert\s)into)\s+(?:(?:global|local)\s+)?temp(?:orary)?\s|^create\s[\w\s]*\spg_temp\."
 OTHER_STATE = r"^(?:prepare|deallocate|listen|discard)\s|^declare\s.*\swith\s+hold\s"
 LASTING = rf"(?s){LASTING_SETTING}|(?:{TEMPORARY_OBJECT})(?!.*\bon\s+commit\s+drop\b)|{OTHER_STATE}"

@@ -56,7 +56,13 @@ def statements_of(sql: str) -> list[str]:
 
 def code_in(sql: str) -> list[str]:
     """Like `statements_of`, and also the statements in DO blocks."""
-    return [statement for code in (sql, *(body for _, body in re.findall(BLOCK, sql))) for statement in statements_of(code)]
+    statements = statements_of(sql)
+    return statements + _in_blocks(sql, statements)
+
+
+def _in_blocks(sql: str, statements: list[str]) -> list[str]:
+    has_block = any(re.match(r"(?i)do\b|create\b", it) for it in statements)
+    return [it for _, body in re.findall(BLOCK, sql) for it in statements_of(body)] if has_block else []
 
 
 def masked(sql: str) -> str:
@@ -86,8 +92,7 @@ def write_of(sql: str) -> str | None:
     """The first write, such as "UPDATE stock"."""
     statements = statements_of(sql)
     writes = [write for it in statements for write in writes_in(it)]
-    if any(re.match(r"(?i)do\b|create\b", it) for it in statements):
-        writes += [write for _, body in re.findall(BLOCK, sql) for it in statements_of(body) for write in writes_in(it, is_in_block=True)]
+    writes += [write for it in _in_blocks(sql, statements) for write in writes_in(it, is_in_block=True)]
     return " ".join(writes[0]) if writes else None
 
 
