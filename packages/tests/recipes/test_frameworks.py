@@ -66,6 +66,9 @@ class Frameworks(Case):
         self.sql("ALTER TABLE account ADD tenant text DEFAULT 'ann'; INSERT INTO account VALUES (2, 0, 'bob'), (3, 0, 'cy')")
         self.run_file("tenants.sql")
         role, url = self.role(), urlsplit(self.database.url)
+        # A generated consumer owns its tables, and policies only apply to an owner if they are forced.
+        self.sql(f"ALTER TABLE account OWNER TO {role}")
+        self.addCleanup(self.sql, "ALTER TABLE account OWNER TO CURRENT_USER")
         function = self.start(DATABASE_URL=url._replace(netloc=f"{role}:{role}@{url.netloc.rpartition('@')[2]}").geturl())
         for path in "tenants.handler", "tenants.joined":
             self.sql("UPDATE account SET balance = 0")
