@@ -104,7 +104,7 @@ class Psycopg2Link(PlainLink):
 
         def new_cursor(kind: Any, *arguments: Any) -> Any:
             cursor = _fenced(kind)(*arguments)
-            cursor._inbox = self._lock, loan
+            cursor._inbox = self._lock, loan, connection
             return cursor
 
         def cursor(name: Any = None, cursor_factory: Any = None, *arguments: Any, **options: Any) -> Any:
@@ -160,10 +160,11 @@ def _fenced(kind: Any) -> Any:
 
     def checked(name: str) -> Any:
         def query(cursor: Any, *arguments: Any, **options: Any) -> Any:
-            lock, loan = cursor._inbox
+            # With `join`, `cursor.connection` is a proxy, with which psycopg2 cannot quote composed SQL.
+            lock, loan, connection = cursor._inbox
             with lock:
                 loan.current().check()
-                loan.current().session_use.see(sql_of_call(cursor, name, arguments, options))
+                loan.current().session_use.see(sql_of_call(connection, name, arguments, options))
                 return getattr(kind, name)(cursor, *arguments, **options)
 
         return query
