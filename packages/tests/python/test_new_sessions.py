@@ -11,6 +11,7 @@ from psycopg.adapt import Dumper
 from psycopg.sql import SQL
 from python.existing import Existing, put, run
 from python.short_clients import Django
+from sqlalchemy import create_engine, text
 from support import record
 
 SESSION = "INSERT INTO effect VALUES (pg_backend_pid() || ' ' || gen_random_uuid())"
@@ -110,6 +111,16 @@ class NewSessions(Existing):
 
         for db in self.clients():
             self.assertEqual(self.sessions_of_two(db, handler), 1)
+
+    def test_a_lock_closes_the_connection_if_sqlalchemy_runs_the_transaction_itself(self):
+        def handler(message, tx):
+            tx.execute(text(SESSION))
+            tx.execute(text(f"SELECT {lock}(72)"))
+
+        engine = create_engine(self.url("pg8000"))
+        self.addCleanup(engine.dispose)
+        for lock, sessions in ("pg_advisory_lock", 2), ("pg_advisory_xact_lock", 1):
+            self.assertEqual(self.sessions_of_two(engine, handler), sessions)
 
     def test_django_gets_a_new_session_if_the_handler_asks_for_one_and_has_changed_it(self):
         def handler(message, tx):
