@@ -49,6 +49,10 @@ BEGIN
 
     FOREACH keys IN ARRAY ARRAY[to_regclass('"lambda_inbox".inbox'), to_regclass('"lambda_inbox".inbox_by_time')] LOOP
         CONTINUE WHEN keys IS NULL OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = keys AND tgname = 'two_phase' AND tgenabled = 'A');
+        IF NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = keys), 'USAGE') THEN
+            RAISE insufficient_privilege USING MESSAGE = 'Citus needs a trigger on ' || keys || ', which belongs to another role, so '
+                'migrate once as an administrator';
+        END IF;
         EXECUTE 'CREATE OR REPLACE TRIGGER two_phase BEFORE INSERT ON ' || keys
             || ' FOR EACH STATEMENT EXECUTE FUNCTION "lambda_inbox".commit_in_two_phases()';
         EXECUTE 'ALTER TABLE ONLY ' || keys || ' ENABLE ALWAYS TRIGGER two_phase';

@@ -104,7 +104,11 @@ WITH inbox AS (
         'waiting_in(text, bigint, bigint, integer)',
         'waiting_sources(text)',
         'watch_locks(boolean)',
-        'why_unsendable(text, text, jsonb, text, integer, integer)')
+        'why_unsendable(text, text, jsonb, text, integer, integer)',
+        -- The migration drops these, which only their owner can do.
+        'find_attempt(text, text, text)',
+        'prune_calls(text[], timestamp with time zone, integer)',
+        'prune_results(text[], timestamp with time zone, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.
     SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true
@@ -241,12 +245,14 @@ IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
 -- migrations/01_claims.sql
 
--- Claims. To claim a message is to insert its key in the transaction that has the message's effect, so that both commit or neither does.
+-- Claims. Claiming a message means inserting its key (consumer, source and message ID) in the same transaction as the handler's writes,
+-- which we call the message's effect. The key and the effect therefore commit together or not at all.
 --
 -- 1. The claim inserts the key. If the key exists, the message is a duplicate. If another delivery is inserting it, the claim waits.
 -- 2. The handler does its work in the same transaction.
--- 3. The inbox verifies that this transaction is still open, and commits it. A trigger rejects any other COMMIT.
--- 4. If the result of the COMMIT is unknown, or the message was a duplicate, a lookup decides whether it is acknowledged.
+-- 3. The library verifies that this transaction is still open, and commits it. A trigger rejects any other COMMIT, such as the handler's.
+--    With claim() or `caller_commits`, the caller commits instead, and the trigger rejects a duplicate or a claim outside a transaction.
+-- 4. After a duplicate, or a COMMIT whose outcome is unknown, the message is acknowledged only if a lookup finds its committed key.
 --
 -- Node and Python call claim_message(), prove() and look_up(). Other languages call claim() and has_committed(). Rust runs its own
 -- prepared statements on the same table, under the same trigger.
@@ -254,12 +260,15 @@ EXECUTE $file___________________________________________________________$
 -- One row for each message whose effect has committed. The row's presence is the whole protocol, so there is no "in progress" state,
 -- no attempt counter and no body.
 --
--- The length of `fingerprint` also tells the trigger how the claim may commit. Each hash has 32 bytes.
+-- `fingerprint` is normally a version byte followed by 32-byte hashes of the body. Its length also tells the trigger who may commit:
 --
---   version, hashes            Only the inbox commits. A claim without a hash has four zero bytes instead.
---   version, hashes, 1 byte    The same, but the COMMIT may skip waiting for the disk ("one flush"), so a reader must call flush().
---   version, hashes, 2 bytes   The caller commits.
---   one zero byte              The caller commits, and the claim has no hash.
+--   Length    Who commits
+--   32n + 1   Only the library.
+--   4         Only the library. The claim has no hash, and all four bytes are zero.
+--   32n + 2   Only the library, in Rust's "one flush" mode, which waits for the disk once per batch instead of once per message.
+--             The row may be visible before it is durable, so a reader must call flush() before it acknowledges the message.
+--   32n + 3   The caller, after claim_message() with `caller_commits`.
+--   1         The caller. The claim has no hash, as with claim(), and the byte is zero.
 DO $_______________________________________________________________$
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN
@@ -314,7 +323,7 @@ $_______________________________________________________________$;
 -- If another delivery is in progress, it waits up to 250 ms and then fails with lock_not_available. Outside a transaction it fails too,
 -- because the key would be stored without the effect.
 --
--- It shares no helper with claim_message(), because a role that calls it may lack EXECUTE on other functions.
+-- Its validation is repeated in claim_message(), because a shared function would need an EXECUTE grant that existing roles may lack.
 CREATE OR REPLACE FUNCTION "lambda_inbox".claim(
     -- The consumer name. Two consumers of the same message each have their own effect.
     consumer text,
@@ -326,7 +335,8 @@ CREATE OR REPLACE FUNCTION "lambda_inbox".claim(
     sent_at timestamptz DEFAULT NULL,
     -- The SQS MessageId, if message_id is something else.
     delivery text DEFAULT NULL,
-    -- After this time, the server ends the transaction of a caller that hangs or is frozen.
+    -- Caps statement_timeout and idle_in_transaction_session_timeout, so that a caller that hangs or is frozen releases the key. The limit
+    -- applies to each statement and each idle period, not to the whole transaction.
     time_left interval DEFAULT '15 minutes'
 ) RETURNS boolean
 LANGUAGE plpgsql AS $_______________________________________________________________$
@@ -351,8 +361,8 @@ BEGIN
     THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
-    -- We cannot use `delivery` instead, because the caller passes this ID to has_committed(). A MessageId is all zeros only in
-    -- handwritten events.
+    -- Reject an all-zero UUID. We cannot fall back to `delivery`, because the caller later passes message_id to has_committed(). The source
+    -- 'sqs' is exempt, because a MessageId is all zeros only in handwritten events.
     ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
@@ -469,8 +479,8 @@ BEGIN
     RETURN set_config('statement_timeout', milliseconds::text, is_local) IS NOT NULL;
 END $_______________________________________________________________$;
 
--- Verifies that the open transaction is still the one of claim_message(), and allows it to commit. If the COMMIT is in the same query
--- and that query succeeds, the claim has committed. Otherwise only look_up() can tell.
+-- Verifies that the current transaction is the one whose ID claim_message() returned, and allows it to commit. If a single query calls
+-- prove(), runs COMMIT and succeeds, the claim has committed. In any other case, call look_up() to find out.
 --
 -- With `looks_for_writes`, it returns 'wrote' if the transaction has written to a table other than inbox and outbox, or else 'nothing'.
 CREATE OR REPLACE FUNCTION "lambda_inbox".prove(transaction_id text, looks_for_writes boolean) RETURNS text
@@ -495,9 +505,11 @@ BEGIN
     RETURN 'nothing';
 END $_______________________________________________________________$;
 
--- Makes the commit trigger reject this transaction if its handler takes a lock too late to protect its reads, and returns true. It
--- records the locks that the session already holds, so that the trigger ignores them. There can be such locks if the caller has begun
--- the transaction, or if an earlier user of the session has left an advisory lock behind.
+-- Enables the commit trigger's check for late locks in this transaction, and returns true. Above READ COMMITTED, a lock that the handler
+-- takes after the claim is too late to protect its reads, because the snapshot has already been taken.
+--
+-- The function records the locks that the session already holds, so that the trigger ignores them. Such locks can exist if the caller began
+-- the transaction, or if an earlier user of the session did not release an advisory lock.
 CREATE OR REPLACE FUNCTION "lambda_inbox".watch_locks(is_callers_transaction boolean) RETURNS boolean
 LANGUAGE plpgsql AS $_______________________________________________________________$
 DECLARE
@@ -512,9 +524,13 @@ BEGIN
     RETURN true;
 END $_______________________________________________________________$;
 
--- The commit trigger, which runs when a transaction with a claim commits. A handler's own COMMIT would store the key with only a part
--- of the effect, so the trigger accepts only the inbox's COMMIT, which has the transaction's ID in its text or follows prove(). If the
--- caller commits, it rejects a duplicate and a claim outside a transaction. It also sets synchronous_commit, and checks for late locks.
+-- The commit trigger, a deferred trigger that runs when a transaction with a claim commits. It does three things, in this order:
+--
+-- 1. If requested, it rejects a transaction that took a lock too late. See watch_locks().
+-- 2. It sets synchronous_commit, so that the COMMIT waits for the disk, except in one flush mode.
+-- 3. It checks who is committing, because a handler's own COMMIT would store the key with only part of the effect. The library's COMMIT
+--    either follows prove() or, in Rust, has "settle <transaction ID>" in its query text. If the claim lets the caller commit, the
+--    trigger instead rejects a duplicate, or a claim that was made outside a transaction.
 --
 -- The function uses nothing in our schema, because the handler may have switched to a role without privileges on it.
 CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
@@ -523,8 +539,9 @@ DECLARE
     unused text;
     late_lock text;
 BEGIN
-    -- Above READ COMMITTED, the claim has taken the snapshot, so a read after a lock misses what the lock's previous holder
-    -- changed. Rust asks for this check with a comment in its COMMIT, and the packages with watch_locks().
+    -- Above READ COMMITTED, the snapshot is taken no later than the claim. So if the handler takes a lock and then reads, it misses the
+    -- changes of the lock's previous holder. Rust requests this check with a comment in its COMMIT query, and Node and Python call
+    -- watch_locks().
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
         strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
         OR current_setting('inbox.earlier_locks', true) <> '')
@@ -538,9 +555,9 @@ BEGIN
         INTO late_lock FROM held
         WHERE mode IN ('ShareUpdateExclusiveLock', 'ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
             AND CASE locktype
-            -- No other session can have changed a temporary table, or one that this transaction has created. DDL never updates
-            -- the row of the system column ctid, so its age is zero for a new table, or negative if one of up to a million
-            -- subtransactions has created it. A dropped table has no rows in the catalog, so it counts.
+            -- Ignore temporary tables and tables that this transaction created, because no other session can have changed them. We
+            -- recognize a new table by the xmin of its pg_attribute row for ctid, which DDL never updates. Its age is zero, or negative if
+            -- a subtransaction created the table (we allow for a million). A dropped table has no catalog rows, so its lock counts as late.
             WHEN 'relation' THEN (
                 SELECT relkind IN ('r', 'p') AND relpersistence <> 't' AND age(a.xmin) NOT BETWEEN -1000000 AND 0
                 FROM pg_class AS c LEFT JOIN pg_attribute AS a ON attrelid = c.oid AND attname = 'ctid' WHERE c.oid = relation
@@ -600,8 +617,8 @@ BEGIN
             MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
     END IF;
 
-    -- Without BEGIN, the query that claims also commits, either while it runs or afterwards, when there is no current query. So if
-    -- a later query commits, the caller had a transaction.
+    -- In autocommit mode, the claim commits either during the query that made it, or just afterwards, when current_query() is null. So if a
+    -- later query is committing, the caller must have opened a transaction.
     IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
         nullif(current_setting('inbox.claimed_at', true), '')::numeric,
         -- RESET ALL clears the setting.
@@ -610,9 +627,9 @@ BEGIN
         RETURN NULL;
     END IF;
 
-    -- A single query has claimed and is committing. That is safe if it has also done the work, in which case it holds a write lock on
-    -- another table. It must also be a CALL or a DO block, or have its own BEGIN or COMMIT, because a SELECT only tells its caller
-    -- whether to start the work, even if it has written something such as a log entry.
+    -- The same query made the claim and is now committing. That is safe only if the query also did the work, so we require a write lock on
+    -- another table. The query must also be a CALL or a DO block, or have its own BEGIN or COMMIT. A plain SELECT is rejected even if it
+    -- wrote something, such as a log entry, because its caller does the real work afterwards.
     --
     -- Only the first and the last word count, because the text between them may contain values from the message.
     IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
@@ -639,11 +656,11 @@ BEGIN
             'after BEGIN, on the same connection';
 END $_______________________________________________________________$;
 
--- The condition of the commit trigger. It limits the trigger to the first row of a claim, so that a plain INSERT or a restore commits
--- as usual. Rust's claims have a comment in their text, and the SQL functions use a setting. That comment is split in two here, so that
--- the migration isn't mistaken for a claim.
+-- The commit trigger's WHEN condition. It is true only for the first row that a claim inserts, so a plain INSERT or a restore commits as
+-- usual. A claim is recognized by a marker comment in the query text (Rust), or by the setting inbox.claimed (the SQL functions). The
+-- marker is written as two strings below, so that the migration's own text doesn't match it.
 --
--- This is a function because Postgres parses a trigger's condition again for every statement. STABLE saves a snapshot for each row.
+-- This is a function because Postgres parses a trigger's condition again for every statement. STABLE avoids taking a snapshot for each row.
 CREATE OR REPLACE FUNCTION "lambda_inbox".is_first_row_of_a_claim() RETURNS boolean
 LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
 BEGIN
@@ -696,9 +713,9 @@ END $_______________________________________________________________$;
 
 -- Makes this transaction's COMMIT wait until all earlier commits are on disk and on the synchronous standbys.
 --
--- A row can be visible before that: after a COMMIT with one flush, or if a session ended while its COMMIT waited for a standby. A crash
--- or failover would then lose the row. So each function whose result acknowledges a message calls flush() when it finds such a row.
--- A claim can't do so, because a duplicate's transaction rolls back, so its caller looks the key up afterwards.
+-- A committed row can be visible before it is durable: in one flush mode, or if a session ended while its COMMIT was waiting for a standby.
+-- A crash or failover could then lose the row, so a function calls flush() if its caller will acknowledge a message based on such a row. A
+-- claim can't flush, because a duplicate's transaction rolls back. That is why the caller looks the key up afterwards.
 --
 -- A COMMIT waits only if its transaction has written to the write-ahead log. setval() always does, takes no row lock, and leaves
 -- nothing to vacuum. The function has the owner's privileges, so that no role needs a grant on the sequence.
@@ -721,10 +738,13 @@ END $_______________________________________________________________$;
 -- committed. Call it before you acknowledge a message, so that an ignored error or a forgotten COMMIT only causes a redelivery.
 -- It fails in a transaction that has written, because a transaction sees its own keys before they are committed.
 --
--- PL/pgSQL caches a plan until the next ANALYZE, and a plan that was made for a tiny table would read all of a consumer's keys. So each
--- lookup orders by message_id with sorting disabled, because only the primary key provides that order, whether it starts with message_id
--- or with consumer. It uses BETWEEN, because with `=` the planner would drop the ORDER BY. JIT is disabled, because an unavoidable sort
--- gets a cost that would trigger it. The sub-selects hide the values from the planner, which would otherwise plan every call again.
+-- PL/pgSQL caches a plan until the next ANALYZE, and a plan that was made for a tiny table would read all of a consumer's keys. The lookups
+-- therefore force the planner to use the primary key:
+--
+-- - They order by message_id with sorting disabled. Only the primary key has that order, whether it starts with message_id or consumer.
+-- - They use BETWEEN, because with `=` the planner would drop the ORDER BY.
+-- - They disable JIT, because a sort that can't be avoided would get a cost high enough to trigger it.
+-- - They wrap values in sub-selects, because the planner would otherwise replan every call for its values.
 CREATE OR REPLACE FUNCTION "lambda_inbox".has_committed(consumer text, message_id text, source text DEFAULT 'sqs')
 RETURNS boolean
 LANGUAGE plpgsql STABLE SET enable_sort = off SET jit = off AS $_______________________________________________________________$
@@ -734,7 +754,8 @@ DECLARE
     wanted_id text;
     needs_flush boolean;
 BEGIN
-    -- The flush for an earlier key also assigns a transaction ID. Only the trigger sets inbox.has_rows, and it may be disabled.
+    -- A transaction ID normally means that this transaction has written, but flush() for an earlier key also assigns one. After a flush, we
+    -- therefore look for a claim instead. We also check inbox.claimed, because the trigger that sets inbox.has_rows may be disabled.
     IF pg_current_xact_id_if_assigned() IS NOT NULL
         AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
     THEN
@@ -962,15 +983,31 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
--- Nothing calls these functions any more.
-DROP FUNCTION IF EXISTS "lambda_inbox".take_due(text, bigint),
-    "lambda_inbox".note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint),
-    "lambda_inbox".find_attempt(text, text, text), "lambda_inbox".prune_calls(text[], timestamptz, integer),
-    "lambda_inbox".prune_results(text[], timestamptz, integer);
-
--- These functions now have more arguments, with defaults. If the old signatures remained, a call that omits those would be ambiguous.
-DROP FUNCTION IF EXISTS "lambda_inbox".begin_call(text, text, text, uuid, float8, uuid), "lambda_inbox".end_call(text, text, text, uuid, bytea),
-    "lambda_inbox".resolve_call(uuid, boolean, text), "lambda_inbox".replace_result(uuid, text, boolean, text);
+-- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
+DO $_______________________________________________________________$
+DECLARE
+    obsolete regprocedure;
+BEGIN
+    FOR obsolete IN
+        SELECT to_regprocedure('"lambda_inbox".' || signature) FROM unnest(ARRAY[
+            -- Nothing calls these any more.
+            'find_attempt(text, text, text)',
+            'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
+            'prune_calls(text[], timestamptz, integer)',
+            'prune_results(text[], timestamptz, integer)',
+            'take_due(text, bigint)',
+            -- These now have more arguments. A call that omits the optional ones would be ambiguous if both signatures existed.
+            'begin_call(text, text, text, uuid, float8, uuid)',
+            'end_call(text, text, text, uuid, bytea)',
+            'replace_result(uuid, text, boolean, text)',
+            'resolve_call(uuid, boolean, text)'
+        ]) AS signature
+    LOOP
+        IF obsolete IS NOT NULL THEN
+            EXECUTE 'DROP FUNCTION ' || obsolete;
+        END IF;
+    END LOOP;
+END $_______________________________________________________________$;
 
 -- migrations/04_failures.sql
 
@@ -1055,8 +1092,8 @@ END $_______________________________________________________________$;
 --
 -- A handler calls publish(). A sender calls lock_unsent(), sends the messages, and calls note_sent(), all in one transaction.
 --
--- After an outage, the statistics still say that nothing is waiting, and every plan looks cheap. So the functions that read the outbox
--- disable all plans but index scans. That inflates the estimated costs, so they also disable JIT.
+-- After an outage, the planner's statistics still say that no message is waiting, so every plan looks cheap. The functions that search the
+-- outbox therefore disable sequential scans, and most also disable sorting. That inflates the estimated costs, so they disable JIT too.
 
 DO $_______________________________________________________________$
 BEGIN
@@ -1214,8 +1251,9 @@ $_______________________________________________________________$;
 -- The ID depends on the last hash of the fingerprint, which omits the fields that a resend may change. So a key that is reused for
 -- another body gets other IDs. It does not depend on the published body, so a rerun that publishes something else causes a mismatch.
 --
--- Receivers accept only a UUID of version 7. Ours begins with ffff, which is a time after the year 10000. No release stores such a time,
--- so a time-ordered receiver rejects the message, and `inboxctl reopen` cannot create a partition for it.
+-- The ID is formatted as a version 7 UUID, because receivers accept no other kind. It is a hash and contains no real time, so its timestamp
+-- begins with ffff, which is after the year 10000. No release stores such a time, so a receiver with the time-ordered layout rejects the
+-- message, and `inboxctl reopen` cannot create a partition for it. Publish to such a receiver with `fresh_id`.
 --
 -- It has the owner's privileges, so that a publisher needs no grant on outbox_salt. The salt is not a secret.
 CREATE OR REPLACE FUNCTION "lambda_inbox".outbox_id(
@@ -1429,7 +1467,7 @@ BEGIN
             SELECT o.id FROM "lambda_inbox".outbox AS o
             WHERE o.id = head.id AND (o.status = 'waiting' AND o.due_at <= now()) IS TRUE FOR UPDATE SKIP LOCKED);
     END LOOP;
-    -- With a plain `=`, the index of all due rows would have the right order too.
+    -- ANY makes the planner use outbox_unordered. With `=`, it could also choose outbox_due, which covers all destinations.
     ids := ids || ARRAY(
         SELECT o.id FROM "lambda_inbox".outbox AS o
         WHERE o.done_at IS NULL AND o.status = 'waiting' AND o.position IS NULL
@@ -1443,9 +1481,9 @@ END $_______________________________________________________________$;
 --
 --   groups    Lists of messages. Send the messages of a list in order, and stop at the first failure.
 --   has_more  Whether the same IDs may find more messages after note_sent().
---   open      The publishers' `transactions` that have not ended, so that their messages may still appear.
+--   open      The IDs in `transactions` that are still running. Those publishers' messages are not visible yet, but may appear later.
 --
--- The server ends the transaction shortly after `time_left`, because a frozen function would otherwise keep its locks.
+-- The server ends a statement or an idle transaction shortly after `time_left`, because a frozen function would otherwise keep its locks.
 CREATE OR REPLACE FUNCTION "lambda_inbox".lock_unsent(ids uuid[], transactions xid8[], time_left interval) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off
 SET lock_timeout = '1s' AS $_______________________________________________________________$
@@ -1562,7 +1600,7 @@ END $_______________________________________________________________$;
 -- migrations/06_parking.sql
 
 -- Parking. Kinesis, DynamoDB Streams, Kafka and Amazon MQ can't redeliver a single record, and don't count its deliveries. So a record that
--- fails gets a row here, and judge_record() decides for all languages what happens to it. SQS consumers never use this file.
+-- fails gets a row in inbox_parked, and judge_record() decides what happens to it, for all languages. SQS messages never get a row here.
 -- See docs/guide/other-sources.md.
 --
 -- A row has one of these statuses:
@@ -1570,7 +1608,8 @@ END $_______________________________________________________________$;
 --   failing  The source still delivers the record.
 --   stored   The source may discard the record. It is retried from this table, and its group waits behind it.
 --   parked   The source may discard the record. It waits for an operator, and its group continues.
---   due      An operator has asked for a retry. The record runs like a stored one, but a single failure parks it again.
+--   due      An operator has asked for a retry. The record runs like a stored one. If it fails, it is parked again, unless it has a
+--            group and `may_overtake` is false, in which case it becomes stored.
 --
 -- Call each function outside of a message's transaction. A sudden backlog has no statistics, so the functions' settings make Postgres
 -- read an index in its order.
@@ -1602,7 +1641,7 @@ BEGIN
             record bytea NOT NULL,
             -- The time of the consumer's latest commit when the record last failed.
             last_commit timestamptz,
-            -- The number of consecutive failures or crashes before each of which the consumer had committed another record.
+            -- How many times in a row the record has failed or crashed although the consumer committed other records between attempts.
             strikes integer NOT NULL DEFAULT 0,
             -- How long the record waited behind its group before it first failed. That time does not count as failing.
             queued_for interval,
@@ -1676,8 +1715,8 @@ END $_______________________________________________________________$;
 CREATE OR REPLACE FUNCTION "lambda_inbox".lane_of(source text, group_id text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $_______________________________________________________________$ SELECT coalesce(hashtextextended($1 || $2, 0), 0) $_______________________________________________________________$;
 
--- Lists the first stored or due records in a range of lanes. Only one index has this order, so no plan reads the rows of other groups.
--- While take_from() runs, it lists only the records of that source, so that take_records() remains the one place with the rules.
+-- Lists the first stored or due records in a range of lanes. Each query's order matches only one index, so no plan reads other lanes' rows.
+-- If take_from() has set inbox.only_source, only that source's records are listed, which lets take_from() reuse take_records().
 CREATE OR REPLACE FUNCTION "lambda_inbox".waiting_in(consumer text, first_lane bigint, last_lane bigint, max_rows integer)
 RETURNS TABLE (
     lane bigint, id uuid, place bigint, status text, bytes integer, has_died boolean, runs_alone boolean, failed_at timestamptz, pause integer)
@@ -1743,8 +1782,10 @@ BEGIN
     RETURN greatest(keyed, by_time, '-infinity');
 END $_______________________________________________________________$;
 
--- Counts a failure of a record that has a row, and returns its new status. A record is blamed for failing only if the consumer is shown to
--- work, so that an outage or a bad release doesn't park a whole stream. note_record() explains the arguments.
+-- Counts a failure of a record in inbox_parked, and returns its new status. The record is considered at fault only if other records are
+-- committing, or if few records have been blamed since the last commit, so that an outage or a bad release doesn't park a whole stream.
+--
+-- `why` is the reason to store, and `is_hopeless` means that the record can never succeed. note_record() explains the other arguments.
 CREATE OR REPLACE FUNCTION "lambda_inbox".judge_record(
     row_id uuid, why text, is_hopeless boolean, error_code text, neighbours text, is_expiring boolean,
     patience_seconds bigint, may_overtake boolean
@@ -1795,12 +1836,14 @@ BEGIN
     verdict := CASE
         WHEN it.status = 'parked' OR (is_to_blame OR it.status = 'due') AND may_overtake THEN 'parked'
         WHEN is_to_blame OR it.status <> 'failing' THEN 'stored'
-        -- The consumer works, so the stream waits only once instead of for each record.
+        -- Other records are committing, so stop blocking the stream once this record's retry period is over. If the stream has already
+        -- waited for another record in the last hour, two failures are enough, so that it doesn't wait the full period for each record.
         WHEN is_alive AND has_had_its_time THEN 'stored'
         WHEN it.failures >= 2 AND waited_at IS NOT NULL AND (is_alive OR committed_at > waited_at) THEN 'stored'
         -- The source would soon discard it. The template's mappings give up after 1,000 retries.
         WHEN is_expiring AND it.failures >= 3 OR it.failures >= 500 THEN 'stored'
-        -- Only the next batch can show whether the record or the consumer is at fault.
+        -- Let the stream advance after at least an hour, because only later records can show whether the record or the consumer is at
+        -- fault.
         WHEN it.failures >= 3 AND seconds >= greatest(3600, patience_seconds) THEN 'stored'
         ELSE 'failing' END;
 
@@ -1810,7 +1853,8 @@ BEGIN
         waited_until = CASE WHEN it.status = 'failing' AND verdict <> 'failing' AND NOT is_hopeless THEN now() ELSE p.waited_until END
     WHERE p.id = row_id;
     IF it.status = 'stored' AND verdict = 'parked' AND it.lane <> 0 THEN
-        -- The next record has waited with this one. If it is bad too, the group does not wait again.
+        -- Count the time that the group's next record has already waited as failing time, so that the group doesn't wait the full retry
+        -- period again if that record fails too.
         UPDATE "lambda_inbox".inbox_parked AS p SET queued_for = '0'
         WHERE p.id = (SELECT w.id FROM "lambda_inbox".waiting_in(it.consumer, it.lane, it.lane, 1) AS w);
     END IF;
@@ -1829,6 +1873,9 @@ END $_______________________________________________________________$;
 --   error_code   The SQLSTATE, if a statement has failed.
 --   neighbours   'processed' if another record of the batch has committed in this invocation, 'duplicate' if in an earlier one, or null.
 --   is_expiring  Whether the source would soon discard the record.
+--
+-- `patience_seconds` is how long a record must keep failing before it can be parked, unless it can never succeed. `may_overtake` allows a
+-- record that has a group to be parked, so that later records overtake it. Otherwise the record is stored, and its group waits.
 CREATE OR REPLACE FUNCTION "lambda_inbox".note_record(
     consumer text, id uuid, source bytea, message_id bytea, key bytea, group_id bytea, reason bytea, record bytea,
     cause text, error_code text, neighbours text, is_expiring boolean, patience_seconds bigint, may_overtake boolean
@@ -1856,7 +1903,8 @@ BEGIN
     ELSIF has_failed THEN
         it.status := "lambda_inbox".judge_record(row_id, why, cause = 'hopeless', error_code, neighbours, is_expiring, patience_seconds, may_overtake);
     END IF;
-    -- ActiveMQ makes six deliveries, which leaves one to spare.
+    -- Store a record whose failures can't be counted, or that must wait behind others. Also store an expiring record that could not run
+    -- once it has had five attempts, which is below ActiveMQ's limit of six.
     IF it.status = 'failing' AND (id IS NULL OR cause = 'behind' OR cause = 'not_run' AND is_expiring AND it.failures >= 5) THEN
         UPDATE "lambda_inbox".inbox_parked AS p SET status = 'stored' WHERE p.id = row_id;
         RETURN 'stored';
@@ -1887,8 +1935,9 @@ END $_______________________________________________________________$;
 -- Leases up to 100 stored or due records to an invocation that ends in `seconds`. Only one invocation at a time has the records of a lane,
 -- which keeps their order. If that invocation crashes, the records are leased one at a time, and a second crash counts as a failure.
 --
--- `is_repeat` means that an earlier delivery had already finished the invocation's batch. A record from this table may have crashed that
--- invocation before it could respond. So this one gets no records while a lease is outstanding, or its partition might never advance.
+-- `is_repeat` means that the batch was redelivered although an earlier invocation had finished it. That invocation may have crashed on a
+-- record from this table before it could respond. So a repeat gets no records while any lease is unreleased, even an expired one, because
+-- crashing again would keep the partition from advancing.
 CREATE OR REPLACE FUNCTION "lambda_inbox".take_records(
     consumer text, seconds bigint, is_repeat boolean, patience_seconds bigint, may_overtake boolean
 ) RETURNS TABLE (id uuid, record bytea)
@@ -1924,7 +1973,7 @@ BEGIN
         CONTINUE WHEN head.lane = ANY (running.lanes);
         CONTINUE WHEN head.lane <> 0 AND head.pause > 0 AND extract(epoch FROM now() - head.failed_at) < least(head.pause, patience_seconds);
         stopped := stopped + "lambda_inbox".stop_retry($1, head.lane);
-        -- Beyond this, the lane's next 100 records may still include some that must be parked again.
+        -- stop_retry() examines at most 5,000 records. If it has parked more than 4,900, the lane's next 100 may include some it missed.
         EXIT WHEN stopped > 4900;
         lanes := lanes || head.lane;
         EXIT WHEN cardinality(lanes) = 100;
@@ -1941,7 +1990,8 @@ BEGIN
             SELECT FROM next AS k WHERE k.runs_alone AND k.lane = n.lane AND k.lane <> 0 AND k.place < n.place)
     ), suspect AS (
         SELECT n.id, n.has_died AND n.runs_alone AS was_alone FROM next AS n
-        -- A record that must run alone has its turn when all others have been tried since.
+        -- Pick one record to run alone. A record whose lease has expired comes first. A record with runs_alone is picked only when every
+        -- ordinary record that could run next has a later last_failed_at.
         WHERE (n.rank = 1 OR n.lane = 0) AND (n.has_died OR n.runs_alone AND NOT EXISTS (
             SELECT FROM harmless AS h WHERE (h.rank = 1 OR h.lane = 0) AND h.failed_at <= n.failed_at))
         ORDER BY n.has_died DESC, CASE WHEN NOT n.has_died THEN n.failed_at END, n.place LIMIT 1
@@ -2009,8 +2059,8 @@ $_______________________________________________________________$;
 -- The functions run with the owner's privileges, so that existing roles need no new grants. A role that may insert keys may record
 -- calls, and a role that may delete keys may list, resolve and prune them.
 --
--- The functions disable sequential scans and sorting, because a plan that was made for a tiny table would otherwise read all rows
--- after the table has grown.
+-- Most of the functions disable sequential scans, because a plan that was cached for a tiny table would otherwise read all rows after the
+-- table has grown.
 
 DO $_______________________________________________________________$
 BEGIN
@@ -2378,7 +2428,8 @@ BEGIN
             SELECT least(pruned_until, cut_off) FROM "lambda_inbox".inbox_retention WHERE consumer = current_name AND pruned_until IS NOT NULL
         ) END;
         CONTINUE WHEN until IS NULL;
-        -- A parked or stored record needs its results for as long as it waits, so the consumer's results don't age during that time.
+        -- A record in inbox_parked, whatever its status, may still need its results. So the cutoff moves back by the age of the consumer's
+        -- first record in that table.
         until := until - coalesce((
             SELECT greatest(now() - first_failed_at, '0') FROM "lambda_inbox".inbox_parked WHERE consumer = current_name ORDER BY position LIMIT 1
         ), '0');
@@ -2402,9 +2453,9 @@ END $_______________________________________________________________$;
 -- `source_lifetime` is how long a message can be redelivered: its time in the queue or stream, plus its time in the DLQ. SQL cannot ask
 -- the source, so the caller must state it. A shorter retention is rejected.
 --
--- A key also stays while a row of inbox_parked names it, because that record may run at any time. The row lacks the key's source, so
--- equal IDs of other sources stay too. OFFSET 0 and IS TRUE make this one index lookup. Keys that stay don't count towards `max_rows`,
--- or a caller that never passes `after` would not get past them.
+-- A key is also kept while a row of inbox_parked refers to it, because that record may be retried at any time. The row doesn't store the
+-- key's source, so keys with the same ID from other sources are kept too. OFFSET 0 and IS TRUE force one index lookup for each key. Kept
+-- keys don't count towards `max_rows`, because a caller that never passes `after` would otherwise never get past them.
 --
 -- Returns JSON with these fields:
 --
@@ -2427,7 +2478,7 @@ DECLARE
     total bigint := 0;
     next_key json;
     results json;
-    -- A job that ignores `next` still keeps up if each message makes this many calls.
+    -- The batch size for results is this multiple of max_rows, so that a job that ignores `next` keeps up with four calls per message.
     results_per_key CONSTANT integer := 4;
 BEGIN
     -- No source keeps messages for less than a minute, and Postgres reads '18' as 18 seconds.
@@ -2443,7 +2494,8 @@ BEGIN
     IF NOT "lambda_inbox".may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune records its retention itself, because a prune of all consumers lists each one here without being responsible for it.
+    -- Rust's prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here, and
+    -- this statement would overwrite the retentions that other deployments have recorded.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM "lambda_inbox".note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;
@@ -2879,8 +2931,9 @@ END $_______________________________________________________________$;
 -- The privileges that every migration restores. The scripts in crates/lambda-inbox-store/roles grant the privileges on the tables. The
 -- loops below give existing roles what a newer schema version needs, so that they keep working without those scripts.
 
--- Default privileges may have revoked this. Each function has its caller's privileges, checks its caller, or is listed in
--- docs/SECURITY.md.
+-- ALTER DEFAULT PRIVILEGES may have revoked EXECUTE from PUBLIC, so we grant it explicitly. That is safe because each of these functions
+-- runs with its caller's privileges, checks its caller, or is listed in docs/SECURITY.md. The role scripts grant EXECUTE on claim(),
+-- claim_message() and the other functions that consumers call.
 GRANT EXECUTE ON FUNCTION
     "lambda_inbox".begin_call(text, text, text, uuid, double precision, uuid, text),
     "lambda_inbox".check_consumer(text, text, text, text[]),
@@ -3111,6 +3164,10 @@ BEGIN
 
     FOREACH keys IN ARRAY ARRAY[to_regclass('"lambda_inbox".inbox'), to_regclass('"lambda_inbox".inbox_by_time')] LOOP
         CONTINUE WHEN keys IS NULL OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = keys AND tgname = 'two_phase' AND tgenabled = 'A');
+        IF NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = keys), 'USAGE') THEN
+            RAISE insufficient_privilege USING MESSAGE = 'Citus needs a trigger on ' || keys || ', which belongs to another role, so '
+                'migrate once as an administrator';
+        END IF;
         EXECUTE 'CREATE OR REPLACE TRIGGER two_phase BEFORE INSERT ON ' || keys
             || ' FOR EACH STATEMENT EXECUTE FUNCTION "lambda_inbox".commit_in_two_phases()';
         EXECUTE 'ALTER TABLE ONLY ' || keys || ' ENABLE ALWAYS TRIGGER two_phase';
