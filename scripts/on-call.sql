@@ -67,6 +67,7 @@ DELETE FROM lambda_inbox.inbox_call WHERE consumer = 'payments' AND name = 'char
 
 -- ## Forget a replaced function
 -- Clears the warning about a shared name after a function was replaced or renamed. It would otherwise continue for up to a week.
+-- Duplicates of that function's messages are then acknowledged again.
 -- There is no warning if one function reads all queues of the other, nor in Node and Python without AWS_LAMBDA_FUNCTION_NAME or with a
 -- `query` that lacks autocommit. On DynamoDB, the warnings stop when the old function does.
 DELETE FROM lambda_inbox.inbox_reader WHERE consumer = 'payments' AND function_name = 'THE_OLD_FUNCTION';
@@ -90,8 +91,9 @@ INSERT INTO lambda_inbox.inbox_reader (consumer, function_name, queue, first_see
 VALUES ('refunds', 'idle', 'idle', 'epoch', 'epoch', true) ON CONFLICT DO NOTHING;
 
 -- ## Which function did the work?
--- Every key is at risk under a shared name, except the MessageId of a message that comes from no outbox. List the duplicates that one
--- function skipped with `logs skipped FUNCTION`, setting `hours` to cover the whole period. They are only logged at the INFO level.
+-- Use this for duplicates that a release before 0.3 skipped under a shared name. Every key was at risk, except the MessageId of a
+-- message that comes from no outbox. List the duplicates that one function skipped with `logs skipped FUNCTION`, setting `hours` to
+-- cover the whole period. They are only logged at the INFO level.
 -- If this query returns the message ID in a key's log entry, the function did the work itself, so keep the key. Otherwise, either the
 -- other function processed it or the producer sent it twice, so check with the producer.
 --
@@ -245,9 +247,9 @@ DO $$ BEGIN
     delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
     has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
     limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of,
-    next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, outbox_backlog,
-    outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log,
-    prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call,
+    next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, other_readers, outbox_backlog,
+    outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish,
+    publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call,
     seconds_of, session_waits, shared_names, source_of, stop_retry, stored_id, take_from, take_records,
     unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;
   -- Only schema versions before 33 have these.

@@ -1,7 +1,7 @@
 //! Which functions count as sharing a consumer name.
 
 use lambda_inbox_connect::sqlstate;
-use lambda_inbox_store::{Schema, migrate};
+use lambda_inbox_store::{Schema, create_time_ordered, migrate};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{AssertSqlSafe, Executor, PgConnection};
 
@@ -88,6 +88,86 @@ async fn a_function_waits_for_one_that_is_noted_at_the_same_instant_but_not_for_
         first.execute("COMMIT").await.unwrap();
     };
     assert!(tokio::join!(warns(&mut second, "c g r"), commit).0.unwrap());
+}
+
+#[tokio::test]
+async fn a_function_that_is_already_known_passes_while_its_row_is_locked() {
+    let database = TestDatabase::create().await.unwrap();
+    let (mut operator, mut function) = (migrated(&database).await, migrated(&database).await);
+    warns(&mut function, "c f q").await.unwrap();
+    for (age, passes) in [("11 minutes", true), ("30 minutes", false)] {
+        pass(&mut operator, age).await;
+        let lock = "BEGIN; UPDATE inbox_reader SET is_accepted = true";
+        operator.execute(lock).await.unwrap();
+        assert_eq!(warns(&mut function, "c f q").await.is_ok(), passes, "{age}");
+        operator.execute("ROLLBACK").await.unwrap();
+    }
+}
+
+/// Returns the letters of `refuse_duplicates` for the function g on the queue r.
+async fn refusals(connection: &mut PgConnection, messages: &str, answers: &str) -> String {
+    let sql = "SELECT split_part(refuse_duplicates('c', 'g', 'r', $1::jsonb, $2), ' ', 1)";
+    let query = sqlx::query_scalar(sql).bind(messages).bind(answers);
+    query.fetch_one(connection).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_duplicate_is_refused_if_a_function_with_another_queue_was_active_when_its_key_committed()
+{
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = migrated(&database).await;
+    let accept = "UPDATE inbox_reader SET is_accepted = true";
+    let accept_one = "UPDATE inbox_reader SET is_accepted = (function_name = 'f')";
+    let idle_since = "UPDATE inbox SET processed_at = now() - interval '9 days'; \
+        UPDATE inbox_reader SET first_seen = now() - interval '9 days', last_seen = now() - interval '9 days'";
+    let stopped_before = "UPDATE inbox_reader SET first_seen = now() - interval '9 days', last_seen = now() - interval '2 hours'";
+    let started_after = "UPDATE inbox SET processed_at = now() - interval '2 hours'";
+    for case @ (readers, then, expected) in [
+        ("c f q,c g r", "", "s"),
+        ("c f q", "", "s"),
+        ("c f q,c g r", accept, "d"),
+        ("c f q,c g r", accept_one, "s"),
+        ("c f q,c g r", idle_since, "s"),
+        ("c f q,c g r", stopped_before, "d"),
+        ("c f q,c g r", started_after, "d"),
+        ("d f q,c g r", "", "d"),
+        ("c g q,c g r", "", "d"),
+        ("c f r,c g r", "", "d"),
+        ("c f q,c f r", "", "d"),
+        ("c f q,c g q,c g r", "", "d"),
+        ("c f q,c f s,c g s,c g r", "", "s"),
+    ] {
+        let key = "DELETE FROM inbox; DELETE FROM inbox_reader; \
+            INSERT INTO inbox (consumer, source, message_id, fingerprint, transport_message_id) VALUES ('c', 'id', 'k', '', 'first')";
+        connection.execute(key).await.unwrap();
+        for reader in readers.split(',') {
+            warns(&mut connection, reader).await.unwrap();
+        }
+        connection.execute(then).await.unwrap();
+        let letters = refusals(&mut connection, r#"[["k", "id", "second"]]"#, "d").await;
+        assert_eq!(letters, expected, "{case:?}");
+    }
+    let messages = r#"[["k", "id", "first"], ["k", "id", "second"], ["new", "id", "third"], [], ["pruned", "id", "fourth"]]"#;
+    assert_eq!(refusals(&mut connection, messages, "dmndd").await, "dsnds");
+}
+
+#[tokio::test]
+async fn in_the_time_ordered_layout_a_duplicate_is_compared_with_the_row_of_its_send_time() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = migrated(&database).await;
+    let schema = Schema::new("Other").unwrap();
+    create_time_ordered(&mut connection, &schema).await.unwrap();
+    warns(&mut connection, "c f q").await.unwrap();
+    let insert = "INSERT INTO inbox_by_time (consumer, source, message_id, sent_at, fingerprint, transport_message_id) \
+        VALUES ('c', 'outbox', 'k', date_trunc('second', now()) + interval '7 ms', '', 'first') \
+        RETURNING (1000 * extract(epoch FROM sent_at))::bigint";
+    let sent_at: i64 = sqlx::query_scalar(insert)
+        .fetch_one(&mut connection)
+        .await
+        .unwrap();
+    let messages =
+        format!(r#"[["k", "outbox", "first", {sent_at}], ["k", "outbox", "second", {sent_at}]]"#);
+    assert_eq!(refusals(&mut connection, &messages, "dd").await, "ds");
 }
 
 async fn pass(connection: &mut PgConnection, time: &str) {
