@@ -42,8 +42,6 @@ pub const POISON: &str = "lambda_inbox.inbox.poison";
 /// disk. On Redis, the key could not be marked as done.
 pub const UNKNOWN: &str = "lambda_inbox.inbox.unknown";
 /// Counter, `{message}`: the handler ended the transaction or ignored an SQL error, which is a bug.
-/// Also incremented when the deployment check finds that a Citus database lacks
-/// `citus_two_phase.sql`.
 pub const BOUNDARY_VIOLATIONS: &str = "lambda_inbox.inbox.boundary_violations";
 /// Counter, `{message}`: the message's id is all zeros or a hash of its body, so a different key
 /// was used. The producer needs a fix.

@@ -5,5 +5,6 @@ mod kill;
 mod overlap;
 mod queue;
 mod sale;
+mod shared_name;
 mod size;
 mod stock;

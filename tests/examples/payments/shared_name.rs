@@ -1,13 +1,15 @@
 //! Two functions under one consumer name, and what else a consumer checks about its deployment.
 
 use super::support::{assert_booked_once, payment};
-use lambda_inbox_testkit::event::event;
+use lambda_inbox_testkit::consumer::Invocation;
+use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
-use lambda_inbox_testkit::runtime::LocalRuntimeBuilder;
+use lambda_inbox_testkit::runtime::{LocalRuntime, LocalRuntimeBuilder};
 use lambda_inbox_testkit::source::{Item, Source};
 use lambda_inbox_tests::bank::Bank;
 use lambda_inbox_tests::{NONE, binary, failures, local_function, logged};
 use std::process::Command;
+use tempfile::NamedTempFile;
 
 /// Delivers two payments in a batch each, from a queue of the function's name. Returns the warnings, each of which must
 /// have been counted.
@@ -24,10 +26,6 @@ async fn warnings(function: LocalRuntimeBuilder, name: &str, payments: [usize; 2
         with(r#""lambda_inbox.inbox.shared_names":1"#).count(),
         with("consumer name").count()
     );
-    assert_eq!(
-        with(r#"boundary_violations":1"#).count(),
-        with("has Citus").count()
-    );
     with("WARN").map(str::to_owned).collect()
 }
 
@@ -36,7 +34,7 @@ fn poller_warns(bank: &Bank, account: &str, queue: &str) -> bool {
     let mut batch = event([payment(1)]);
     batch["Records"][0]["eventSourceARN"] =
         format!("arn:aws:sqs:eu-west-1:{account}:{queue}").into();
-    let file = tempfile::NamedTempFile::new().unwrap();
+    let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, batch.to_string()).unwrap();
     let output = Command::new(binary("payments"))
         .env_clear()
@@ -103,7 +101,7 @@ async fn it_warns_behind_a_pooler() {
 }
 
 #[tokio::test]
-async fn payments_are_booked_if_the_name_cannot_be_checked() {
+async fn payments_whose_key_is_their_message_id_are_booked_if_the_name_cannot_be_checked() {
     let mut bank = Bank::open().await;
     let no_answer = bank.proxy.hold_before(b"check_consumer");
     assert_eq!(warnings(bank.local("payments"), "f", [1, 2]).await, NONE);
@@ -133,17 +131,161 @@ async fn a_new_name_is_told_that_it_has_no_keys() {
 }
 
 #[tokio::test]
-async fn on_citus_it_warns_until_the_script_has_run() {
+async fn on_citus_no_message_runs_until_the_script_has_run() {
     let mut bank = Bank::open().await;
     bank.execute(include_str!("../../citus/stand_in.sql")).await;
-    let said = warnings(bank.local("payments"), "f", [1, 2]).await.concat();
-    assert_eq!(said.matches("citus_two_phase.sql").count(), 1);
+    let mut function = bank.local("payments").start().await.unwrap();
+    let batch = event([payment(1)]);
+    for _delivery in 0..2 {
+        assert_outage(&function.invoke(&batch).await, "run the migration");
+    }
+    bank.execute("BEGIN; LOCK lambda_inbox.inbox_reader").await;
+    assert_outage(
+        &function.invoke(&batch).await,
+        "check of the deployment failed",
+    );
+    bank.execute("ROLLBACK").await;
+    assert_booked_once(&mut bank, []).await;
+
     bank.execute(include_str!(
         "../../../crates/lambda-inbox-store/citus_two_phase.sql"
     ))
     .await;
-    assert_eq!(warnings(bank.local("payments"), "f", [3, 4]).await, NONE);
-    assert_booked_once(&mut bank, 1..=4).await;
+    assert_eq!(failures(&function.invoke(&batch).await), NONE);
+    assert_booked_once(&mut bank, [1]).await;
+}
+
+#[track_caller]
+fn assert_outage(invocation: &Invocation, reason: &str) {
+    let text = format!("{invocation:?}");
+    assert!(
+        !matches!(invocation, Invocation::Response(_)) && text.contains(reason),
+        "{text}"
+    );
+}
+
+/// A copy of an outbox message, as SNS delivers it to one of several queues.
+fn copy_for(queue: &str, number: usize) -> Record {
+    let outbox_id = format!("01a30c11-5e00-7abc-9def-{number:012}");
+    let record = payment(number).attribute("inbox-id", "String", outbox_id);
+    record.message_id(format!("{queue}-{number}")).queue(queue)
+}
+
+async fn start(bank: &Bank, name: &str) -> (NamedTempFile, LocalRuntime) {
+    let (log, function) = logged(bank.local("payments").function_name(name));
+    (log, function.start().await.unwrap())
+}
+
+async fn deliver(
+    function: &mut LocalRuntime,
+    records: impl IntoIterator<Item = Record>,
+) -> Vec<String> {
+    failures(&function.invoke(&event(records)).await)
+}
+
+#[tokio::test]
+async fn a_message_fails_if_another_function_may_have_committed_its_key() {
+    let mut bank = Bank::open().await;
+    let (log, mut ledger) = start(&bank, "ledger").await;
+    let (_log, mut mailer) = start(&bank, "mailer").await;
+    // The ledger's periodic check runs before the mailer is known.
+    assert_eq!(deliver(&mut ledger, [copy_for("ledger", 1)]).await, NONE);
+    assert_eq!(
+        deliver(&mut mailer, [1, 2].map(|n| copy_for("mailer", n))).await,
+        ["mailer-1"]
+    );
+    // From the third receive, the keys are looked up first.
+    for count in [1, 3] {
+        let batch = [1, 2].map(|n| copy_for("ledger", n).receive_count(count));
+        assert_eq!(deliver(&mut ledger, batch).await, ["ledger-2"]);
+    }
+    let log = std::fs::read_to_string(log).unwrap();
+    let mut skipped = log
+        .lines()
+        .filter(|line| line.contains("duplicate skipped"));
+    assert!(
+        skipped.clone().count() == 2 && skipped.all(|line| line.contains("ledger-1")),
+        "{log}"
+    );
+    assert_eq!(log.matches(r#"inbox.duplicates":1"#).count(), 2, "{log}");
+    assert!(
+        log.contains("the function mailer may have") && log.contains("give each its own name"),
+        "{log}"
+    );
+
+    let remedy =
+        "UPDATE \"lambda_inbox\".inbox_reader SET is_accepted = true WHERE consumer = 'payments'";
+    assert!(log.replace('\\', "").contains(remedy), "{log}");
+    bank.execute(remedy).await;
+    assert_eq!(deliver(&mut ledger, [copy_for("ledger", 2)]).await, NONE);
+    bank.assert_booked_now([1, 2]).await;
+}
+
+#[tokio::test]
+async fn a_refused_duplicate_holds_up_only_its_own_group() {
+    let mut bank = Bank::open().await;
+    let (_log, mut ledger) = start(&bank, "ledger").await;
+    let (_log, mut mailer) = start(&bank, "mailer").await;
+    assert_eq!(deliver(&mut ledger, [copy_for("ledger", 2)]).await, NONE);
+    for count in [1, 2, 3] {
+        let batch = [(1, "a"), (2, "a"), (3, "a"), (4, "b")]
+            .map(|(n, group)| copy_for("mailer.fifo", n).group(group).receive_count(count));
+        assert_eq!(
+            deliver(&mut mailer, batch).await,
+            ["mailer.fifo-2", "mailer.fifo-3"]
+        );
+    }
+    bank.assert_booked_now([1, 2, 4]).await;
+}
+
+#[tokio::test]
+async fn a_key_that_can_be_shared_is_neither_committed_nor_acknowledged_without_the_check() {
+    let mut bank = Bank::open().await;
+    let (_log, mut function) = start(&bank, "ledger").await;
+    bank.execute("BEGIN; LOCK lambda_inbox.inbox_reader").await;
+    assert_eq!(
+        deliver(&mut function, [payment(1).queue("ledger")]).await,
+        NONE
+    );
+    let batch = event([copy_for("ledger", 2)]);
+    assert_outage(
+        &function.invoke(&batch).await,
+        "check of the deployment failed",
+    );
+    bank.execute("ROLLBACK").await;
+    bank.assert_booked_now([1]).await;
+    assert_eq!(failures(&function.invoke(&batch).await), NONE);
+
+    bank.execute("DROP FUNCTION lambda_inbox.other_readers")
+        .await;
+    assert_eq!(
+        deliver(&mut function, [2, 3].map(|n| copy_for("ledger", n))).await,
+        ["ledger-2"]
+    );
+    bank.assert_booked_now(1..=3).await;
+}
+
+#[tokio::test]
+async fn only_a_batch_with_duplicates_of_such_keys_takes_another_round_trip() {
+    let bank = Bank::open().await;
+    let (_log, mut function) = start(&bank, "ledger").await;
+    let mut round_trips = async |records: [Record; 2]| {
+        bank.proxy.reset_round_trips();
+        assert_eq!(deliver(&mut function, records).await, NONE);
+        bank.proxy.round_trips()
+    };
+    let plain = |numbers: [usize; 2]| numbers.map(|n| payment(n).queue("ledger"));
+    let shareable = |numbers: [usize; 2]| numbers.map(|n| copy_for("ledger", n));
+    round_trips(plain([1, 2])).await;
+    round_trips(plain([1, 2])).await;
+    assert_eq!(
+        round_trips(shareable([3, 4])).await,
+        round_trips(plain([5, 6])).await
+    );
+    assert_eq!(
+        round_trips(shareable([3, 4])).await,
+        round_trips(plain([5, 6])).await + 1
+    );
 }
 
 #[tokio::test]

@@ -30,5 +30,7 @@ pub(crate) struct Session {
     /// When the connection was last used. This is wall-clock time, which keeps running while the
     /// execution environment is frozen.
     pub(crate) idle_since: SystemTime,
+    /// Whether the connection was opened for the deployment check, and has run nothing else.
+    pub(crate) is_only_checked: bool,
     pub(super) opened_at: Instant,
 }

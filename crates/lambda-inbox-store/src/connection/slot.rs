@@ -40,7 +40,14 @@ impl Slot {
     /// The same as for [`Slot::fresh_connection`].
     pub async fn connection(&self, until: Instant) -> Result<Connection, StoreError> {
         match self.shared.pop_idle() {
-            Some(session) => Ok(self.wrap(session, true)),
+            Some(mut session) => {
+                let is_only_checked = std::mem::take(&mut session.is_only_checked);
+                let mut connection = self.wrap(session, true);
+                // A session's first claim takes many round trips, so it needs the time limit of a
+                // new connection.
+                connection.reused = !is_only_checked || connection.may_be_stale();
+                Ok(connection)
+            }
             None => self.fresh_connection(until).await,
         }
     }
@@ -89,6 +96,7 @@ impl Slot {
             prepared_names: Vec::new(),
             checked_cache_size: 0,
             idle_since: SystemTime::now(),
+            is_only_checked: false,
             opened_at: Instant::now(),
         };
         Ok(self.wrap(session, false))

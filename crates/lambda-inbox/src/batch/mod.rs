@@ -53,6 +53,8 @@ pub(crate) struct Batch {
     pub(crate) published: Arc<Published>,
     /// Whether other invocations held connections that this one needed.
     pub(crate) was_short_of_connections: AtomicBool,
+    /// Whether the engine has checked the deployment before this batch.
+    pub(crate) was_deployment_checked: AtomicBool,
     /// The lanes that no worker has taken yet, each as a list of positions.
     lanes: Mutex<VecDeque<VecDeque<usize>>>,
     /// The positions of the records that are still waiting to start. Time is reserved for each of
@@ -80,6 +82,7 @@ impl Batch {
             deadline,
             records,
             was_short_of_connections: AtomicBool::new(false),
+            was_deployment_checked: AtomicBool::new(false),
             lanes: Mutex::default(),
             waiting: Mutex::default(),
         }

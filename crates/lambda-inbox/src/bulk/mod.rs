@@ -16,7 +16,7 @@ pub(crate) use self::in_sets::process_in_sets;
 
 use crate::batch::{Batch, Engine};
 use crate::error::{InboxError, Outage};
-use crate::postgres::{NoHooks, PostgresEngine, duplicates};
+use crate::postgres::{NoHooks, PostgresEngine, checks, duplicates};
 use crate::record::Record;
 use crate::settings::Settings;
 use futures_util::future::BoxFuture;
@@ -45,6 +45,7 @@ impl Engine for BulkEngine {
     fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         let store = &self.0.database.store;
         Box::pin(async move {
+            Box::pin(checks::check_before_batch(&self.0.database, batch)).await?;
             if batch.needs_lookup_first() {
                 Box::pin(duplicates::acknowledge_duplicates_first(store, batch)).await?;
             }

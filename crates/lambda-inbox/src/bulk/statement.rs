@@ -62,7 +62,8 @@ async fn claim_and_execute(
             for (&position, claim) in set.positions.iter().zip(claims) {
                 let committed = || verdicts::committed(&batch.records[position]);
                 let verdict = verdicts::for_unclaimed(batch, set, position, claim);
-                batch.set_verdict(position, verdict.unwrap_or_else(committed));
+                let is_existing = verdict.is_some();
+                worker.set_verdict(position, verdict.unwrap_or_else(committed), is_existing);
             }
             Ok(())
         }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 /// The source (namespace) of all keys that are based on the MessageId. It is not the queue's ARN,
 /// because a message that is read from the dead-letter queue is still the same message.
-const SOURCE: &str = "sqs";
+pub(crate) const MESSAGE_ID_SOURCE: &str = "sqs";
 
 /// The attribute in which `inboxctl redrive` stores the message's original id and send time.
 const REDRIVE_STAMP_ATTRIBUTE: &str = "inbox-redrive";
@@ -134,7 +134,7 @@ pub(crate) fn key_from_message_id(record: &RawRecord) -> Result<FoundKey, KeyPro
         .message_id
         .as_deref()
         .ok_or_else(|| KeyProblem::Missing { field: field() })?;
-    FoundKey::new(SOURCE, id, field)
+    FoundKey::new(MESSAGE_ID_SOURCE, id, field)
 }
 
 /// Returns the id that the sender's outbox assigned to the message. If the message went through
@@ -200,7 +200,7 @@ pub(super) fn key_from_redrive_stamp(record: &RawRecord) -> Result<FoundKey, Key
     }
     let milliseconds = milliseconds.parse().map_err(|_| malformed())?;
     let sent_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(milliseconds));
-    let found_key = FoundKey::new(SOURCE, id, field)?;
+    let found_key = FoundKey::new(MESSAGE_ID_SOURCE, id, field)?;
     Ok(FoundKey {
         sent_at: Some(sent_at.ok_or_else(malformed)?),
         ..found_key

@@ -74,7 +74,7 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::{
-    OUTBOX_ID_ATTRIBUTE, OUTBOX_SOURCE, key_from_message_id, lasting_id_time,
+    MESSAGE_ID_SOURCE, OUTBOX_ID_ATTRIBUTE, OUTBOX_SOURCE, key_from_message_id, lasting_id_time,
 };
 pub(crate) use weak::WeakId;
 

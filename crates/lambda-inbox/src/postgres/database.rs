@@ -8,7 +8,7 @@ use lambda_inbox_connect::Connector;
 use lambda_inbox_store::{Consumer, Isolation, Store};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 static CONSUMER_NAMES: Mutex<Vec<Consumer>> = Mutex::new(Vec::new());
@@ -25,9 +25,19 @@ pub(super) fn consumer_names() -> Vec<Consumer> {
 pub(crate) struct Database {
     pub(crate) settings: Arc<Settings>,
     pub(crate) store: Store,
-    /// When the periodic check for a misconfigured deployment last ran, for each queue or stream
-    /// (see `post_commit/checks.rs`).
-    pub(super) last_checks: Mutex<BTreeMap<String, SystemTime>>,
+    /// When the periodic check for a misconfigured deployment last ran, and its result, for each
+    /// queue or stream (see `checks.rs`).
+    last_checks: Mutex<BTreeMap<String, (SystemTime, Standing)>>,
+}
+
+/// The result of a deployment check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// The check has not run, or has failed.
+    Unknown,
+    Passed,
+    /// No message may run until the check passes.
+    Blocked,
 }
 
 impl Database {
@@ -53,6 +63,12 @@ impl Database {
         });
         register(&database);
         database
+    }
+
+    pub(super) fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, (SystemTime, Standing)>> {
+        self.last_checks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,14 +1,62 @@
 //! Finds duplicates before any handler runs, by looking up keys without claiming (inserting) them.
+//! Also checks that a duplicate's key was not committed by another function.
 
+use super::checks;
 use super::worker::Worker;
 use crate::batch::Batch;
 use crate::batch::turns::KeyStatus;
 use crate::error::Outage;
-use crate::outcome::Verdict;
+use crate::outcome::{Outcome, Verdict};
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{RowClaim, Store};
 use std::sync::Arc;
+
+impl Worker<'_> {
+    /// Finalizes the verdicts of the duplicates whose keys [may be shared](Record::may_share_key).
+    /// This takes one round trip, or none if there are no such duplicates.
+    pub(super) async fn check_duplicates(&mut self) {
+        if self.unchecked.is_empty() {
+            return;
+        }
+        let unchecked = std::mem::take(&mut self.unchecked);
+        let positions: Vec<_> = unchecked.iter().map(|pending| pending.position).collect();
+        let refusals = Box::pin(self.refusals(&positions)).await;
+        for (mut pending, refusal) in unchecked.into_iter().zip(refusals) {
+            pending.verdict = refusal.unwrap_or(pending.verdict);
+            self.set_final_verdict(pending);
+        }
+    }
+
+    /// Returns a verdict for each of these duplicates that must not be acknowledged, because another
+    /// function with the same consumer name may have committed its key, or because that is unknown.
+    async fn refusals(&mut self, positions: &[usize]) -> Vec<Option<Verdict>> {
+        let batch = self.batch;
+        let Some(reader) = checks::reader(batch).filter(|_| !positions.is_empty()) else {
+            return vec![None; positions.len()];
+        };
+        let entry = |&position: &usize| &**batch.records[position].entry();
+        let entries: Vec<_> = positions.iter().map(entry).collect();
+        let until = batch.deadline.settle_until();
+        let reasons = self.query_with_retry(until, |connection| {
+            connection.refuse_duplicates(&reader, &entries, until)
+        });
+        match reasons.await {
+            Ok(reasons) => reasons
+                .into_iter()
+                .map(|reason| reason.map(Verdict::failed))
+                .collect(),
+            Err(error) => {
+                let reason = format!(
+                    "the key has committed, but the database did not say for which function; the \
+                     next delivery will check ({})",
+                    chain(&error)
+                );
+                vec![Some(Verdict::new(Outcome::Unknown, reason)); positions.len()]
+            }
+        }
+    }
+}
 
 /// Looks up all keys of an SQS batch before any handler runs, so that its duplicates are
 /// acknowledged even if a handler keeps crashing (see [`Batch::acknowledge_duplicates_first`]). The
@@ -21,7 +69,18 @@ pub(crate) async fn acknowledge_duplicates_first(
         return Ok(());
     };
     worker.connect(true).await?;
-    batch.acknowledge_duplicates_first(&look_up_keys(&mut worker).await);
+    let mut statuses = look_up_keys(&mut worker).await;
+    let doubtful: Vec<_> = (0..statuses.len())
+        .filter(|&position| statuses[position] == KeyStatus::Duplicate)
+        .filter(|&position| batch.records[position].may_share_key())
+        .collect();
+    for (&position, refusal) in doubtful.iter().zip(worker.refusals(&doubtful).await) {
+        // Like a mismatch, the record is unfinished, and gets its verdict after its claim.
+        if refusal.is_some() {
+            statuses[position] = KeyStatus::Mismatch;
+        }
+    }
+    batch.acknowledge_duplicates_first(&statuses);
     worker.finish().await;
     Ok(())
 }

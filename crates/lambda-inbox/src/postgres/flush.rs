@@ -15,13 +15,15 @@
 //! because an older function that is still running would acknowledge duplicates before their keys
 //! are on disk.
 
+use super::checks;
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;
 use crate::outcome::{Outcome, Verdict};
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{Entry, ErrorKind, Limits, RowClaim, StoreError};
+use lambda_inbox_store::{Connection, Entry, Limits, RowClaim, StoreError};
 use std::sync::Arc;
 use tokio::time::Instant;
+use tracing::Span;
 
 const COMMIT_LOST_REASON: &str = "the message committed, but its key is gone, probably after a \
      database crash or failover; the next delivery will process it again";
@@ -30,7 +32,7 @@ impl Worker<'_> {
     /// Finalizes all waiting verdicts. Call this after a later COMMIT has been flushed to disk.
     pub(super) fn mark_flushed(&mut self) {
         for unflushed in std::mem::take(&mut self.unflushed) {
-            self.set_final_verdict(unflushed);
+            self.set_durable_verdict(unflushed);
         }
     }
 
@@ -60,7 +62,7 @@ impl Worker<'_> {
                 Ok(_) => Verdict::new(Outcome::Unknown, COMMIT_LOST_REASON),
                 Err(error) => unconfirmed_verdict(error),
             };
-            self.set_final_verdict(unflushed);
+            self.set_durable_verdict(unflushed);
         }
     }
 
@@ -71,36 +73,54 @@ impl Worker<'_> {
         entries: Vec<Arc<Entry>>,
         until: Instant,
     ) -> Result<Vec<RowClaim>, StoreError> {
-        match Box::pin(self.read_keys_once(entries.clone(), until)).await {
-            Err(error) if error.kind() == ErrorKind::Connection => {
-                self.require_new_connection();
-                Box::pin(self.read_keys_once(entries, until)).await
+        let deadline = &self.batch.deadline;
+        let read = |connection: Connection| {
+            let entries = entries.clone();
+            async move {
+                let statement = until.saturating_duration_since(Instant::now());
+                let limits = Limits {
+                    statement,
+                    until,
+                    ..deadline.limits()
+                };
+                match connection.confirm(entries, &limits).await {
+                    Ok((rows, connection)) => (Some(connection), Ok(rows)),
+                    Err(failure) => (failure.connection, Err(failure.error)),
+                }
             }
-            result => result,
-        }
+        };
+        self.query_with_retry(until, read).await
     }
 
-    async fn read_keys_once(
-        &mut self,
-        entries: Vec<Arc<Entry>>,
-        until: Instant,
-    ) -> Result<Vec<RowClaim>, StoreError> {
-        let connection = self.connection_until(until).await?;
-        let statement = until.saturating_duration_since(Instant::now());
-        let limits = Limits {
-            statement,
-            until,
-            ..self.batch.deadline.limits()
-        };
-        let confirmed = connection.confirm(entries, &limits).await;
-        let (rows, connection) = confirmed.map_err(|failure| self.recover_connection(*failure))?;
-        self.return_connection(Some(connection));
-        Ok(rows)
+    /// Sets the verdict of a record in a set whose transaction has ended.
+    pub(crate) fn set_verdict(&mut self, position: usize, verdict: Verdict, is_existing: bool) {
+        let span = Span::none();
+        self.set_durable_verdict(Unflushed {
+            position,
+            verdict,
+            is_existing,
+            span,
+        });
+    }
+
+    /// Sets a verdict whose row is on disk, unless it must wait for
+    /// [`check_duplicates`](Self::check_duplicates).
+    pub(super) fn set_durable_verdict(&mut self, pending: Unflushed) {
+        let record = &self.batch.records[pending.position];
+        if pending.is_existing
+            && !pending.verdict.needs_redelivery()
+            && record.may_share_key()
+            && checks::reader(self.batch).is_some()
+        {
+            self.unchecked.push(pending);
+        } else {
+            self.set_final_verdict(pending);
+        }
     }
 
     /// Reports a verdict in its message's span, and blocks the group if the message needs
     /// redelivery.
-    fn set_final_verdict(&mut self, unflushed: Unflushed) {
+    pub(super) fn set_final_verdict(&mut self, unflushed: Unflushed) {
         let record = &self.batch.records[unflushed.position];
         unflushed.span.in_scope(|| {
             self.batch

@@ -12,6 +12,7 @@
 //! instead of getting a second engine. The recipe uses `claim_message` and `prove`, because with
 //! `claim`, a handler's own COMMIT would store the key with half of the work.
 
+pub(crate) mod checks;
 mod database;
 pub(crate) mod duplicates;
 mod failed;
@@ -60,6 +61,7 @@ impl Engine for PostgresEngine {
     fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         let store = &self.database.store;
         Box::pin(async move {
+            Box::pin(checks::check_before_batch(&self.database, batch)).await?;
             if batch.needs_lookup_first() {
                 Box::pin(duplicates::acknowledge_duplicates_first(store, batch)).await?;
             }
@@ -80,6 +82,6 @@ impl Engine for PostgresEngine {
     }
 
     fn deployment_findings<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Option<String>> {
-        Box::pin(post_commit::run_check_now(&self.database, batch))
+        Box::pin(checks::run_check_now(&self.database, batch))
     }
 }

@@ -10,6 +10,7 @@ use crate::outcome::Verdict;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lambda_inbox_store::Store;
+use tracing::Span;
 
 /// Hooks that let another module, such as the stream engine, add its own bookkeeping to the loop.
 /// SQS needs none, and uses [`NoHooks`].
@@ -122,7 +123,12 @@ pub(crate) async fn process_lanes(
                 // The worker stops after an outage, but its earlier commits still need their
                 // verdicts.
                 worker.confirm_unflushed().await;
+                worker.check_duplicates().await;
                 return result;
+            }
+            if record.group.is_some() {
+                // The next record of the group must not run if this one is a refused duplicate.
+                worker.check_duplicates().await;
             }
             hooks.after_record(&mut worker, position).await;
         }
@@ -160,6 +166,14 @@ async fn process_record(
     let batch = worker.batch;
     let mut set = RecordSet::new(batch, vec![position]);
     let Err(error) = handler.attempt(worker, &mut set).await else {
+        // A duplicate's verdict belongs in the message's span, even if it is set later.
+        if let Some(last) = worker
+            .unchecked
+            .last_mut()
+            .filter(|last| last.position == position)
+        {
+            last.span = Span::current();
+        }
         return Ok(());
     };
     match retry_attempt(error, handler, worker, &mut set).await {

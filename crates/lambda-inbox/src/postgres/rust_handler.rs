@@ -319,9 +319,10 @@ fn retain_claimed<T>(
             Some(verdict) if must_wait_for_flush => worker.unflushed.push(Unflushed {
                 position,
                 verdict,
+                is_existing: true,
                 span: Span::none(),
             }),
-            Some(verdict) => batch.set_verdict(position, verdict),
+            Some(verdict) => worker.set_verdict(position, verdict, true),
             None => {
                 set.positions.push(position);
                 messages.extend(message);
@@ -352,6 +353,7 @@ fn apply_settled(
             let unflushed = set.positions.drain(..).map(|position| Unflushed {
                 position,
                 verdict: verdicts::committed(&batch.records[position]),
+                is_existing: false,
                 span: Span::current(),
             });
             worker.unflushed.extend(unflushed);

@@ -39,6 +39,8 @@ const UPCOMING_MAX: usize = 100;
 pub(super) struct Unflushed {
     pub(super) position: usize,
     pub(super) verdict: Verdict,
+    /// Whether the claim found the row, instead of inserting it.
+    pub(super) is_existing: bool,
     /// The message's span, which stays open until the verdict is final.
     pub(super) span: Span,
 }
@@ -50,6 +52,8 @@ pub(crate) struct Worker<'a> {
     failed_groups: HashSet<&'a str>,
     /// The verdicts that are waiting for a flush to disk.
     pub(super) unflushed: Vec<Unflushed>,
+    /// The verdicts of duplicates that are waiting for [`check_duplicates`](Self::check_duplicates).
+    pub(super) unchecked: Vec<Unflushed>,
     /// What the previous set left for the next one: its connection, or the claim that was sent with
     /// its COMMIT.
     pub(super) carried_over: CarriedOver,
@@ -84,6 +88,7 @@ impl<'a> Worker<'a> {
             batch,
             failed_groups: HashSet::new(),
             unflushed: Vec::new(),
+            unchecked: Vec::new(),
             carried_over: CarriedOver::Connection(None),
             slot,
             needs_new_connection: false,
@@ -166,10 +171,38 @@ impl<'a> Worker<'a> {
         self.needs_new_connection = true;
     }
 
-    /// Confirms the verdicts that are still waiting for a flush, and leaves the connection open for
-    /// the next invocation.
+    /// Runs a query outside of any claim. After a connection error, it retries once on a new
+    /// connection. `query` returns the connection if it is still usable.
+    pub(super) async fn query_with_retry<T, F>(
+        &mut self,
+        until: Instant,
+        query: impl Fn(Connection) -> F,
+    ) -> Result<T, StoreError>
+    where
+        F: Future<Output = (Option<Connection>, Result<T, StoreError>)>,
+    {
+        let mut may_retry = true;
+        loop {
+            let (connection, result) = match Box::pin(self.connection_until(until)).await {
+                Ok(connection) => Box::pin(query(connection)).await,
+                Err(error) => (None, Err(error)),
+            };
+            self.return_connection(connection);
+            match result {
+                Err(error) if may_retry && error.kind() == ErrorKind::Connection => {
+                    may_retry = false
+                }
+                result => return result,
+            }
+            self.require_new_connection();
+        }
+    }
+
+    /// Finalizes the verdicts that are still waiting, and leaves the connection open for the next
+    /// invocation.
     pub(crate) async fn finish(mut self) {
         self.confirm_unflushed().await;
+        self.check_duplicates().await;
         if let Some(connection) = self.take_connection().await {
             connection.keep();
         }

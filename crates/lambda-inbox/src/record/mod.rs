@@ -13,7 +13,7 @@ use crate::deadline::Deadline;
 use crate::envelope::{Unwrapped, undeclared_envelope_hint};
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
-use crate::key::FoundKey;
+use crate::key::{FoundKey, MESSAGE_ID_SOURCE};
 use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::settings::Settings;
 use crate::source::decode::DecodeError;
@@ -100,6 +100,16 @@ impl Record {
         self.rejection.is_none()
             && self.existing_row.get().is_none()
             && self.verdict.get().is_none()
+    }
+
+    /// Returns whether this is an SQS message whose key can also reach another function through
+    /// another queue, which a MessageId cannot. Stream records are excluded, because all functions
+    /// see the same record id, so a key's row does not tell which of them wrote it.
+    pub(crate) fn may_share_key(&self) -> bool {
+        let may_share = |entry: &Arc<Entry>| {
+            entry.status == Status::Processed && entry.key.source() != MESSAGE_ID_SOURCE
+        };
+        self.raw.is_from_sqs() && self.entry.as_ref().is_some_and(may_share)
     }
 
     /// Returns the outcome, or `None` if the record has no verdict yet.

@@ -7,7 +7,7 @@ use crate::batch::{Batch, Engine};
 use crate::bulk::process_in_sets;
 use crate::error::Outage;
 use crate::postgres::one_by_one::{process_lanes, process_one_by_one};
-use crate::postgres::{PostgresEngine, RecordHooks, Worker, duplicates};
+use crate::postgres::{PostgresEngine, RecordHooks, Worker, checks, duplicates};
 use futures_util::future::BoxFuture;
 
 /// The engine for one batch of a stream.
@@ -31,6 +31,7 @@ impl Engine for StreamEngine<'_> {
         let store = &self.postgres.database.store;
         let handler = &*self.postgres.handler;
         Box::pin(async move {
+            Box::pin(checks::check_before_batch(&self.postgres.database, batch)).await?;
             if self.needs_duplicate_lookup()
                 && let Some(mut worker) = Worker::single(store, batch).await
             {
