@@ -1,17 +1,20 @@
 """Two functions under one consumer name, and what else a consumer checks about its deployment."""
 
 import unittest
+import uuid
 
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
 from support import ROOT, Consumer, Database, PgBouncer, record
-from support.create_inbox import Function, SideBySide, for_each, message, with_tables
+from support.create_inbox import Function, SideBySide, for_each, ids, message, with_tables
 from support.events import kafka
 from support.manual import marked
 
 PACKAGES = [("node", "pg"), ("python", "psycopg")]
 WARNING = "share the consumer name payments: first reads first-queue; second reads second-queue."
 METRIC = "lambda_inbox.inbox.shared_names"
+DUPLICATES = "lambda_inbox.inbox.duplicates"
+BY_ID = {"attribute": "id"}
 FORGET = "DELETE FROM lambda_inbox.inbox_reader WHERE function_name = 'second'"
 
 
@@ -20,24 +23,33 @@ class SharedName(unittest.TestCase):
         self.database = Database()
         self.addCleanup(self.database.drop)
         self.sql = self.database.connection.execute
-        self.assertNotIn("share", self.run_function("first", "node", "pg"))
+        self.assertNotIn("share", self.run_function("first", "node", "pg", event="e-1"))
 
-    def run_function(self, name, language, client, url=None, event="e-1"):
-        """Delivers an event in two batches, and returns the log."""
-        consumer = Consumer(language, client, url or self.database.url, {"attribute": "id"}, name)
+    def run_function(self, name, language, client, url=None, event=None):
+        """Delivers a new event in two batches, and returns the log. Without `event`, its key is its MessageId."""
+        consumer = Consumer(language, client, url or self.database.url, {"attribute": "id"} if event else {}, name)
         try:
-            message = record(attributes={"id": event}) | {"eventSourceARN": f"{name}-queue"}
+            message = record(attributes={"id": event or "unused"}) | {"eventSourceARN": f"{name}-queue"}
             for _ in range(2):
                 self.assertEqual(consumer.deliver([message]), [], consumer.logged())
             return consumer.logged()
         finally:
             consumer.stop()
 
-    def test_the_second_function_is_noted_and_warns_once_with_each_client(self):
+    def test_with_each_client_the_second_function_warns_once_and_fails_only_the_first_ones_event(self):
         for language, clients in ("node", NODE), ("python", PYTHON):
             for client in clients:
                 with self.subTest(language=language, client=client):
-                    self.assertEqual(self.run_function("second", language, client).count(WARNING), 1)
+                    consumer = Consumer(language, client, self.database.url, {"attribute": "id"}, "second")
+                    try:
+                        taken, new = (
+                            record(attributes={"id": it}) | {"eventSourceARN": "second-queue"} for it in ("e-1", language + client)
+                        )
+                        for _ in range(2):
+                            self.assertEqual(consumer.deliver([taken, new]), ids(taken), consumer.logged())
+                        self.assertEqual(consumer.logged().count(WARNING), 1)
+                    finally:
+                        consumer.stop()
                     self.assertEqual(self.sql(FORGET).rowcount, 1)
 
     def test_each_warning_is_counted_for_the_alarm(self):
@@ -58,12 +70,12 @@ class SharedName(unittest.TestCase):
             self.assertIn(WARNING, self.run_function("second", *package, pooler.url))
             self.assertEqual(self.sql(FORGET).rowcount, 1)
 
-    def test_messages_are_booked_if_the_name_cannot_be_checked(self):
+    def test_messages_whose_key_is_their_message_id_are_booked_if_the_name_cannot_be_checked(self):
         with psycopg.connect(self.database.url, autocommit=True) as other:
             for fault in "BEGIN; LOCK lambda_inbox.inbox_reader", "ROLLBACK; DROP FUNCTION lambda_inbox.check_consumer":
                 other.execute(fault)
                 for language, client in *PACKAGES, ("python", "careless"):
-                    self.assertNotRegex(self.run_function("second", language, client, event=fault + client), "WARN|ERROR")
+                    self.assertNotRegex(self.run_function("second", language, client), "WARN|ERROR")
         self.assertEqual(self.database.one("SELECT balance FROM account"), 7)
 
     def test_the_guides_statement_copies_the_keys_to_a_new_name(self):
@@ -71,10 +83,75 @@ class SharedName(unittest.TestCase):
         self.assertTrue(self.database.one("SELECT lambda_inbox.has_committed('receipts', 'e-1', 'id')"))
 
 
+def copy_for(queue, event, group=None, body="{}"):
+    """A copy of an event, as SNS delivers it to one of several queues."""
+    return record(body, group, {"id": event}) | {"eventSourceARN": queue}
+
+
 class Checks(SideBySide):
     def deploy(self, like, *names, **variables):
         database = self.new_database()
         return [self.start(like, database, AWS_LAMBDA_FUNCTION_NAME=name, **variables) for name in names]
+
+    @for_each
+    def test_a_message_fails_if_another_function_may_have_committed_its_key(self, like):
+        for form in "short", "bulk", "released":
+            ledger, mailer = self.deploy(like, "ledger", "mailer")
+            setup = {"form": form, "options": BY_ID}
+            # The inbox stores a UUID in lower case.
+            events = [str(uuid.uuid4()).upper(), "größe", "e-3", "e-4"]
+            ours, theirs = ([copy_for(queue, it) for it in events] for queue in ("ledger", "mailer"))
+            # The ledger's periodic check runs before the mailer is known.
+            self.assert_back(ledger, ours[:2], [], **setup)
+            self.assert_back(mailer, theirs[:3], theirs[:2], **setup)
+            for _ in range(2):
+                self.assert_back(ledger, ours, [ours[2]], **setup)
+            self.assert_booked(ledger, ours[0], ours[1], theirs[2], ours[3])
+
+            report = ledger.report(ours[2])
+            self.assertEqual(report["outcome"], "failed")
+            self.assertRegex(report["reason"], "the function mailer may have .* give each its own name")
+            self.assertEqual([it[DUPLICATES] for it in ledger.lines(DUPLICATES)], [2, 3])
+            ledger.sql(report["reason"].partition("run: ")[2])
+            self.assert_back(ledger, ours, [], **setup)
+
+    @for_each
+    def test_a_refused_duplicate_holds_up_only_its_own_group(self, like):
+        for form in "short", "released":
+            ledger, mailer = self.deploy(like, "ledger", "mailer")
+            taken = copy_for("ledger", "e-2")
+            self.assert_back(ledger, [taken], [], form=form, options=BY_ID)
+            batch = [copy_for("mailer.fifo", f"e-{n}", group) for n, group in enumerate("aaab", 1)]
+            for _ in range(2):
+                self.assert_back(mailer, batch, batch[1:3], form=form, options=BY_ID)
+            self.assert_booked(mailer, taken, batch[0], batch[3])
+
+    @for_each
+    def test_the_policy_skip_does_not_delete_a_mismatch_with_the_other_functions_message(self, like):
+        ledger, mailer = self.deploy(like, "ledger", "mailer")
+        options = BY_ID | {"mismatch": "skip"}
+        self.assert_back(ledger, [copy_for("ledger", "e-1")], [], options=options)
+        changed = copy_for("mailer", "e-1", body='{"n": 1}')
+        self.assert_back(mailer, [changed], [changed], options=options)
+
+    @for_each
+    def test_a_renamed_function_and_one_with_two_queues_acknowledge_their_duplicates(self, like):
+        before, after = self.deploy(like, "before", "after")
+        for function, queue in (before, "north"), (before, "south"), (after, "south"), (after, "north"):
+            self.assert_back(function, [copy_for(queue, "e-1")], [], options=BY_ID)
+        self.assertEqual(after.database.one("SELECT count(*) FROM effect"), 1)
+
+    @for_each
+    def test_a_key_that_can_be_shared_is_neither_committed_nor_acknowledged_without_the_check(self, like):
+        (function,) = self.deploy(like, "ledger")
+        event = {"Records": [copy_for("ledger", "e-1")]}
+        function.sql("BEGIN; LOCK lambda_inbox.inbox_reader")
+        self.assertIn("cannot use its database", function.invoke(event, options=BY_ID)["error"])
+        function.sql("ROLLBACK")
+        self.assert_booked(function)
+        self.assertEqual(function.invoke(event, options=BY_ID), {"batchItemFailures": []})
+        function.sql("DROP FUNCTION lambda_inbox.other_readers")
+        self.assert_back(function, event["Records"], event["Records"], options=BY_ID)
 
     @for_each
     def test_two_functions_on_one_stream_warn_but_not_a_replacement_that_reads_it_again(self, like):
@@ -116,14 +193,21 @@ class Checks(SideBySide):
         self.assertEqual(database.one(check_prune), "null")
 
     @for_each
-    def test_on_citus_it_warns_until_the_script_has_run(self, like):
-        scripts = "tests/citus/stand_in.sql", "crates/lambda-inbox-store/citus_two_phase.sql"
-        before, after = self.deploy(like, "f", "f")
-        for function, script, count in zip((before, after), scripts, (1, 0)):
-            function.sql((ROOT / script).read_text())
-            self.assertEqual(function.deliver(message()) + function.deliver(message()), [])
-            self.assertEqual(function.logged().count("citus_two_phase.sql"), count)
-            self.assertEqual(len(function.lines("lambda_inbox.inbox.boundary_violations")), count)
+    def test_on_citus_no_message_runs_until_the_script_has_run(self, like):
+        (function,) = self.deploy(like, "f")
+        function.sql((ROOT / "tests/citus/stand_in.sql").read_text())
+        event = {"Records": [message()]}
+        for form in "short", "short", "bulk", "released":
+            self.assertRegex(function.invoke(event, form=form)["error"], "has Citus.*run the migration")
+        function.sql("BEGIN; LOCK lambda_inbox.inbox_reader")
+        self.assertIn("cannot use its database", function.invoke(event)["error"])
+        function.sql("ROLLBACK")
+        self.assert_booked(function)
+        self.assertEqual(len(function.lines("lambda_inbox.inbox.outages")), 5)
+
+        function.sql((ROOT / "crates/lambda-inbox-store/citus_two_phase.sql").read_text())
+        self.assert_back(function, event["Records"], [])
+        self.assert_booked(function, *event["Records"])
 
     @for_each
     def test_it_writes_the_gauges_of_a_prune_that_has_stopped_under_the_prunes_name(self, like):

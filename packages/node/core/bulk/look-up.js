@@ -4,11 +4,11 @@
 
 const { isPlain } = require('../key/key');
 const { isOpen } = require('../record/messages');
-const { findDuplicates, queryWithRetry } = require('../postgres/look-up');
-const { noteMismatch } = require('../batch/invocation');
+const { findDuplicates, noteAnswers } = require('../postgres/look-up');
 const { lookUpSql } = require('./sql');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Key } from '../key/key.js' */
 /** @import { Message } from '../record/messages.js' */
 
 /**
@@ -29,13 +29,8 @@ async function findDuplicatesInBulk(invocation, messages, areProbablyNew) {
  * @type {(invocation: PostgresInvocation, members: Message[]) => Promise<void>}
  */
 async function lookUp(invocation, members) {
-  const answers = String((await queryWithRetry(invocation, lookUpSql(invocation.consumer, members))) ?? '');
-  if (answers.length !== members.length || /[^ndm]/.test(answers))
-    throw new TypeError("the function `query` must return the query's result");
-  members.forEach((message, place) => {
-    if (answers[place] === 'd') message.state.noteKeyFound();
-    if (answers[place] === 'm') noteMismatch(invocation, message);
-  });
+  const questions = members.map((message) => ({ message, key: /** @type {Key} */ (message.key) }));
+  await noteAnswers(invocation, questions, lookUpSql(invocation.consumer, members));
 }
 
 /** If the database's encoding lacks a character of one message, it refuses the whole question. @param {Message} message */

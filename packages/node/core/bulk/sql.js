@@ -3,7 +3,7 @@
 // The queries about a set of messages. migrations/02_sets.sql has the functions.
 
 const { isStorable } = require('../key/key');
-const { literal, schema } = require('../ground/sql');
+const { jsonb, literal, schema } = require('../ground/sql');
 
 /** @import { Key } from '../key/key.js' */
 /** @import { Message } from '../record/messages.js' */
@@ -20,14 +20,10 @@ function claimOf(consumer, members, waitMaxMs) {
 const lookUpSql = (consumer, members) => `SELECT ${schema()}.look_up_set(${setValues(consumer, members)})`;
 
 /**
- * The first two arguments of each function. Base64 has no character that a client takes for a placeholder.
+ * The first two arguments of each function.
  * @type {(consumer: string, members: Message[]) => string}
  */
-function setValues(consumer, members) {
-  // With escapes, a database takes the same characters as in the claim of one message.
-  const listed = JSON.stringify(members.map(rowOf)).replace(/[\x80-\uffff]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  return `${literal(consumer)}, CAST(convert_from(decode('${Buffer.from(listed).toString('base64')}', 'base64'), 'UTF8') AS jsonb)`;
-}
+const setValues = (consumer, members) => `${literal(consumer)}, ${jsonb(members.map(rowOf))}`;
 
 /** @param {Message} message */
 function rowOf({ key, fingerprint, record: { messageId } }) {

@@ -33,6 +33,16 @@ const bytes = (text) => fromHex(text == null ? undefined : Buffer.from(text).toS
 /** @type {(hex?: string) => string} */
 const fromHex = (hex) => `decode(${hex === undefined ? 'NULL' : `'${hex}'`}, 'hex')`;
 
+/**
+ * A value as JSON for SQL. Base64 has no character that a client takes for a placeholder.
+ * @type {(value: unknown) => string}
+ */
+function jsonb(value) {
+  // With escapes, a database takes the same characters as in a literal.
+  const json = JSON.stringify(value).replace(/[\x80-\uffff]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return `CAST(convert_from(decode('${Buffer.from(json).toString('base64')}', 'base64'), 'UTF8') AS jsonb)`;
+}
+
 /** Throws if the migrator would refuse the name. */
 function schemaName() {
   const name = process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox';
@@ -47,4 +57,4 @@ function schema() {
   return `"${(process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox').replaceAll('"', '""')}"`;
 }
 
-module.exports = { WHICH_DATABASE, bytes, first, fromHex, literal, schema, schemaName };
+module.exports = { WHICH_DATABASE, bytes, first, fromHex, jsonb, literal, schema, schemaName };

@@ -72,6 +72,7 @@ function judge(message, judgeAttempt, whyNotStarted = NO_TIME) {
   if (!state.isDone && parking?.isBehind) return { outcome: 'not_started', reason: whyBehind(message) };
   if (parking?.place && !parking.isNoted) return { outcome: 'not_started', reason: IN_THE_TABLE };
   if (state.isMismatch) return { outcome: 'mismatch', reason: state.error.message };
+  if (state.isRefused) return { outcome: 'failed', reason: state.error.message };
   if (attempt?.obstacle) return { outcome: BY_OBSTACLE[attempt.obstacle.kind], reason: attempt.obstacle.reason };
   if (attempt) return judgeAttempt(message, attempt);
   if (state.isDone) return DUPLICATE;

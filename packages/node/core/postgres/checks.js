@@ -1,11 +1,16 @@
 'use strict';
 
 // Asks now and then whether the deployment is sound. The rules and warnings are in the SQL function check_consumer, for all languages.
+//
+// The check also records that this function reads this queue. That must happen before the function commits a key that another function
+// could mistake for its own (see `noteAnswers` in look-up.js).
 
 const { count, writeMetrics } = require('../batch/report');
 const { isDisconnect } = require('../ground/errors');
 const { first, literal, schema } = require('../ground/sql');
+const { mayShareKey, queryWithRetry, readerSql } = require('./look-up');
 
+/** @import { Run } from '../../index.js' */
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Message } from '../record/messages.js' */
 
@@ -15,8 +20,13 @@ const EVERY_MS = 600_000;
 /** The consumer names of all inboxes in this process. @type {Set<string>} */
 const ownNames = new Set();
 
-/** @type {Map<string, number>} */
-const due = new Map();
+/**
+ * When each check is due, and its last result. `unknown` means that it has failed. While it is `blocked`, no message may run.
+ * @type {Map<string, { due: number, standing: 'unknown' | 'passed' | 'blocked' }>}
+ */
+const lastChecks = new Map();
+
+const NO_ACCESS = 'the SQL function check_consumer is missing, or the role may not execute it: run `npx --no-install lambda-inbox migrate`';
 
 const NOW = 'CAST(extract(epoch FROM now()) AS text)';
 
@@ -31,29 +41,42 @@ function accessSql() {
 }
 
 /**
- * Logs and counts the database's warnings, such as that another function uses this consumer's name.
+ * Logs and counts the database's warnings, such as that another function uses this consumer's name. Throws if the check finds that no
+ * message can run safely, or if it fails and the batch depends on it.
  * @param {PostgresInvocation} invocation
  * @param {Message[]} messages
  * @param {string} [access] The result of `accessSql`, if an earlier query of this invocation has included it.
  */
 async function checkDeployment(invocation, messages, access) {
   const { consumer, log } = invocation;
-  const queue = queueOf(messages);
-  if (!process.env.AWS_LAMBDA_FUNCTION_NAME || !queue) return;
-  // On a stream, a duplicate may be the work of another function.
-  const hasSkipped = messages[0].item && messages.some(({ state }) => state.isDone);
-  if (!isDue(`${consumer} ${queue}`) && !(hasSkipped && isDue(`${consumer} ${queue} skipped`))) return;
-  try {
-    const { warnings = {}, prune } = await queryFindings(invocation, queue, access);
-    for (const [metric, warning] of Object.entries(warnings)) {
-      log('warn', warning);
-      count(consumer, [metric]);
-    }
-    // If the prune has stopped, the alarms on its gauges must still work.
-    for (const [group, gauges] of Object.entries(prune?.gauges ?? {})) writeMetrics(group, gauges, { function_name: prune.function_name });
-  } catch {
-    // No message depends on it.
+  const reader = readerSql(invocation, messages[0]);
+  if (!reader) return;
+  const { due = 0, standing = 'unknown' } = lastChecks.get(reader) ?? {};
+  const mustPass = standing === 'blocked' || messages.some(mayShareKey);
+  if (Date.now() < due && (standing === 'passed' || !mustPass)) {
+    // On a stream, a duplicate may be the work of another function. That check has its own rate limit.
+    const hasSkipped = messages[0].item && messages.some(({ state }) => state.isDone);
+    if (!hasSkipped || Date.now() < (lastChecks.get(`${reader} skipped`)?.due ?? 0)) return;
+    lastChecks.set(`${reader} skipped`, { due: Date.now() + EVERY_MS, standing });
   }
+  const findings = await queryFindings(invocation, reader, mustPass, access).catch((error) =>
+    mustPass ? Promise.reject(error) : undefined,
+  );
+  const { warnings = {}, prune, outage } = findings ?? {};
+  lastChecks.set(reader, { due: Date.now() + EVERY_MS, standing: outage ? 'blocked' : findings ? 'passed' : 'unknown' });
+  for (const [metric, warning] of Object.entries(warnings)) {
+    log('warn', warning);
+    count(consumer, [metric]);
+  }
+  // If the prune has stopped, the alarms on its gauges must still work.
+  for (const [group, gauges] of Object.entries(prune?.gauges ?? {})) writeMetrics(group, gauges, { function_name: prune.function_name });
+  if (outage) fail(consumer, outage);
+}
+
+/** @type {(consumer: string, why: string) => never} */
+function fail(consumer, why) {
+  count(consumer, ['outages']);
+  throw new Error(`consumer ${consumer} cannot use its database: ${why}`);
 }
 
 /**
@@ -61,41 +84,31 @@ async function checkDeployment(invocation, messages, access) {
  * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<object | undefined>}
  */
 async function warningsNow(invocation, messages) {
-  const queue = queueOf(messages);
-  if (!process.env.AWS_LAMBDA_FUNCTION_NAME || !queue || !messages[0].state.isDone) return undefined;
-  const findings = await queryFindings(invocation, queue).catch(() => undefined);
+  const reader = readerSql(invocation, messages[0]);
+  if (!reader || !messages[0].state.isDone) return undefined;
+  const findings = await queryFindings(invocation, reader, false).catch(() => undefined);
   return findings?.warnings;
 }
 
-/** A self-managed Kafka has no ARN. @param {Message[]} messages */
-const queueOf = ([message]) => message?.record.eventSourceARN || message?.item?.source;
-
 /**
- * Returns the result of the SQL function `check_consumer`, or an empty object if we may not call it.
- * @type {(invocation: PostgresInvocation, queue: string, access?: string) => Promise<any>}
+ * Returns the result of the SQL function `check_consumer`. With `mustPass`, a failure is an outage.
+ * @type {(invocation: PostgresInvocation, reader: string, mustPass: boolean, access?: string) => Promise<any>}
  */
-async function queryFindings({ consumer, form }, queue, access) {
-  /** @param {string} sql */
-  const ask = async (sql) => String(first(await form.query(sql)) ?? '');
+async function queryFindings(invocation, reader, mustPass, access) {
+  const { consumer, form } = invocation;
+  /** @type {(query: Run, sql: string) => Promise<unknown>} */
+  const ask = async (query, sql) => (mustPass ? queryWithRetry({ ...invocation, form: { ...form, query } }, sql) : first(await query(sql)));
   // Without a look-up, this may be the first query after a pause, and its connection may have died.
-  const askAccess = () => ask(accessSql()).catch((error) => (isDisconnect(error) ? ask(accessSql()) : Promise.reject(error)));
+  const askAccess = () => ask(form.query, accessSql());
   // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
-  const tables = access ?? (await askAccess());
-  if (!tables) return {};
-  const [began, isReadCommitted] = tables.split(' ');
-  const reader = [consumer, String(process.env.AWS_LAMBDA_FUNCTION_NAME), queue].map(literal);
+  const tables = access ?? (await askAccess().catch((error) => (!mustPass && isDisconnect(error) ? askAccess() : Promise.reject(error))));
+  if (!tables) return mustPass ? fail(consumer, NO_ACCESS) : undefined;
+  const [began, isReadCommitted] = String(tables).split(' ');
   const check = `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`;
   // At a stricter level, two functions that start at once would not see each other.
   const send = isReadCommitted === 't' ? form.query : form.write;
-  const findings = first(await send(`SELECT ${check} WHERE ${NOW} <> ${literal(began)}`));
+  const findings = await ask(send, `SELECT ${check} WHERE ${NOW} <> ${literal(began)}`);
   return JSON.parse(String(findings || '{}'));
-}
-
-/** Whether it is time to ask. If so, the next wait begins. @param {string} occasion */
-function isDue(occasion) {
-  if (Date.now() < (due.get(occasion) ?? 0)) return false;
-  due.set(occasion, Date.now() + EVERY_MS);
-  return true;
 }
 
 module.exports = { accessSql, checkDeployment, ownNames, warningsNow };

@@ -50,7 +50,7 @@ class PostgresEngine {
   }
 
   /**
-   * Marks the messages whose keys have already committed, and logs any warnings about the keys and
+   * Marks the messages whose keys have already committed, logs any warnings about the keys, and checks
    * the deployment. The look-up may be omitted, because the claim also detects a duplicate.
    * @param {Message[]} messages
    */

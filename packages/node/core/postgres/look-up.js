@@ -6,7 +6,7 @@ const { isPlain } = require('../key/key');
 const { isOpen, receivesOf } = require('../record/messages');
 const { count } = require('../batch/report');
 const { isReadOnly, isUnstorable, reason, withFix } = require('../ground/errors');
-const { first, fromHex, literal, schema } = require('../ground/sql');
+const { first, fromHex, jsonb, literal, schema } = require('../ground/sql');
 const { mayPostpone } = require('../batch/turns');
 const { noteMismatch } = require('../batch/invocation');
 const { isPastClaim } = require('../record/state');
@@ -86,15 +86,50 @@ async function ask(invocation, questions) {
   if (!questions.length) return;
   const rows = questions.map((question, position) => `(${position}, ${answerSql(invocation, question)})`);
   const sql = `SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES ${rows.join(', ')}) AS message (position, answer)`;
-  const answers = String(await queryWithRetry(invocation, sql));
-  if (answers.length !== questions.length || /[^ndm]/.test(answers))
+  await noteAnswers(invocation, questions, sql);
+}
+
+/**
+ * Runs a query that returns a letter for each question, and notes the answers. In the same round trip, the SQL function
+ * `refuse_duplicates` checks that no other function has committed the keys that it finds.
+ * @type {(invocation: PostgresInvocation, questions: Question[], lettersSql: string) => Promise<void>}
+ */
+async function noteAnswers(invocation, questions, lettersSql) {
+  const reader = questions.some(({ message }) => mayShareKey(message)) && readerSql(invocation, questions[0].message);
+  /** @param {Question} question */
+  const rowOf = ({ message, key }) => (mayShareKey(message) ? [key.id, key.source, deliveryOf(message)] : []);
+  const sql = reader ? `SELECT ${schema()}.refuse_duplicates(${reader}, ${jsonb(questions.map(rowOf))}, (${lettersSql}))` : lettersSql;
+  const [answers, why] = String((await queryWithRetry(invocation, sql)) ?? '').split(/ (.*)/s);
+  if (answers.length !== questions.length || /[^ndms]/.test(answers))
     throw new TypeError("the function `query` must return the query's result");
   questions.forEach(({ message }, position) => {
+    const { state } = message;
     // The first key that is known decides, and the message's own key is asked first.
-    if (message.state.isDone || message.state.isMismatch) return;
-    if (answers[position] === 'd') message.state.noteKeyFound();
+    if (state.isDone || state.isMismatch || state.isRefused) return;
+    if (answers[position] === 'd') state.noteKeyFound();
     if (answers[position] === 'm') noteMismatch(invocation, message);
+    if (answers[position] === 's') state.noteRefusal(why);
   });
+}
+
+/** A character that the database's encoding lacks would fail the whole query. @param {Message} message */
+const deliveryOf = ({ record: { messageId } }) => (isPlain(messageId) ? messageId : null);
+
+/**
+ * Whether this is an SQS message whose key can also reach another function through another queue, which a MessageId cannot. Stream
+ * records are excluded, because all functions see the same record id, so a key's row does not tell which of them wrote it.
+ * @type {(message: Message) => boolean}
+ */
+const mayShareKey = ({ item, key, isIgnored }) => Boolean(key && key.source !== 'sqs' && !item && !isIgnored);
+
+/**
+ * The consumer, the function and the queue as SQL arguments, or undefined if one of them has no name, as in a test.
+ * @type {(invocation: PostgresInvocation, message?: Message) => string | undefined}
+ */
+function readerSql({ consumer }, message) {
+  // A self-managed Kafka has no ARN.
+  const names = [consumer, process.env.AWS_LAMBDA_FUNCTION_NAME, message?.record.eventSourceARN || message?.item?.source];
+  return names.every(Boolean) ? names.map(String).map(literal).join(', ') : undefined;
 }
 
 /**
@@ -145,4 +180,4 @@ function endProcess({ log }, error) {
   process.exit(1);
 }
 
-module.exports = { endProcess, findDuplicates, queryWithRetry, confirmCommits };
+module.exports = { endProcess, findDuplicates, mayShareKey, noteAnswers, queryWithRetry, readerSql, confirmCommits };

@@ -44,6 +44,8 @@ class State {
   #attempt;
   /** @type {Error | undefined} */
   #mismatch;
+  /** @type {Error | undefined} */
+  #refusal;
   #isDone = false;
   #isPostponed = false;
   #isInDoubt = false;
@@ -84,6 +86,11 @@ class State {
     this.#isDone = policy === 'skip';
   }
 
+  /** The store has its key, but another function may have committed it. @param {string} why */
+  noteRefusal(why) {
+    this.#refusal = new Error(why);
+  }
+
   /** The store could not say whether it has the key. */
   noteDoubt() {
     this.#isInDoubt = true;
@@ -96,12 +103,12 @@ class State {
 
   /** Whether it still waits for its attempt, and may have it. */
   get canRun() {
-    return !(this.#isDone || this.#isPostponed || this.#attempt || this.#defect || this.#mismatch);
+    return !(this.#isDone || this.#isPostponed || this.#attempt || this.#defect || this.#mismatch || this.#refusal);
   }
 
   /** Whether it has run, and only the store can say if it has committed. */
   get isUnproven() {
-    return Boolean(this.#attempt && !this.#attempt.obstacle && !this.#isDone && !this.#mismatch);
+    return Boolean(this.#attempt && !this.#attempt.obstacle && !this.#isDone && !this.#mismatch && !this.#refusal);
   }
 
   /** @returns {Readonly<Attempt> | undefined} */
@@ -110,11 +117,15 @@ class State {
   }
 
   get error() {
-    return this.#mismatch ?? this.#attempt?.error ?? this.#defect;
+    return this.#mismatch ?? this.#refusal ?? this.#attempt?.error ?? this.#defect;
   }
 
   get isMismatch() {
     return Boolean(this.#mismatch);
+  }
+
+  get isRefused() {
+    return Boolean(this.#refusal);
   }
 
   get isPostponed() {

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..batch.invocation import Invocation, note_mismatch
+from ..batch.invocation import Invocation
 from ..key.key import is_plain
-from ..postgres.look_up import find_duplicates, query_with_retry
+from ..postgres.look_up import find_duplicates, note_answers
 from ..record.messages import Message
 from ..record.released_keys import former_keys
 from .sql import look_up_sql
@@ -23,14 +23,7 @@ async def find_duplicates_in_bulk(invocation: Invocation, messages: list[Message
 
 async def look_up(invocation: Invocation, members: list[Message]) -> None:
     """Marks each mismatch, and each message that has committed."""
-    answers = await query_with_retry(invocation, look_up_sql(invocation.consumer, members)) or ""
-    if len(answers) != len(members) or answers.strip("ndm"):
-        raise TypeError("`query` must return the query's result")
-    for message, answer in zip(members, answers):
-        if answer == "d":
-            message.state.note_key_found()
-        elif answer == "m":
-            note_mismatch(invocation, message)
+    await note_answers(invocation, [(it, it.key) for it in members if it.key], look_up_sql(invocation.consumer, members))
 
 
 def has_a_plain_key(message: Message) -> bool:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-from base64 import b64encode
 from collections.abc import Callable, Sequence
 
-from ..ground.sql import _literal, _schema
+from ..ground.sql import _literal, _schema, jsonb
 from ..key.key import is_storable
 from ..record.messages import Message
 
@@ -25,9 +23,8 @@ def look_up_sql(consumer: str, members: Sequence[Message]) -> str:
 
 
 def set_values(consumer: str, members: Sequence[Message]) -> str:
-    """The first two arguments of each function. Base64 has no character that a client takes for a placeholder."""
-    listed = json.dumps([_row(it) for it in members], separators=(",", ":"))
-    return f"{_literal(consumer)}, CAST(convert_from(decode('{b64encode(listed.encode()).decode()}', 'base64'), 'UTF8') AS jsonb)"
+    """The first two arguments of each function."""
+    return f"{_literal(consumer)}, {jsonb([_row(it) for it in members])}"
 
 
 def _row(message: Message) -> tuple[str | None, ...]:

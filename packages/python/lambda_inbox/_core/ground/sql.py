@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
+from binascii import b2a_base64
 
 # Tells one database from another, also from its clone. It needs no right.
 WHICH_DATABASE = "concat(extract(epoch FROM pg_postmaster_start_time()), '/', current_database())"
@@ -30,6 +32,12 @@ def from_hex(digits: str | None) -> str:
 def utf8(text: str | None) -> str:
     """The UTF-8 of a text, for a database whose encoding may lack its characters."""
     return from_hex(None if text is None else text.encode(errors="replace").hex())
+
+
+def jsonb(value: object) -> str:
+    """A value as JSON for SQL. Base64 has no character that a client takes for a placeholder."""
+    encoded = b2a_base64(json.dumps(value, separators=(",", ":")).encode(), newline=False).decode()
+    return f"CAST(convert_from(decode('{encoded}', 'base64'), 'UTF8') AS jsonb)"
 
 
 def _literal(text: str) -> str:

@@ -77,6 +77,8 @@ def judge(message: Message, judge_attempt: JudgeAttempt, why_not_started: str = 
         return Verdict("not_started", IN_THE_TABLE)
     if state.is_mismatch:
         return Verdict("mismatch", str(state.error))
+    if state.is_refused:
+        return Verdict("failed", str(state.error))
     if attempt := state.attempt:
         return Verdict(BY_OBSTACLE[attempt.obstacle], attempt.reason) if attempt.obstacle else judge_attempt(message, attempt)
     if state.is_done:

@@ -1,17 +1,23 @@
-"""Asks now and then whether the deployment is sound. The rules and warnings are in the SQL function check_consumer, for all languages."""
+"""Asks now and then whether the deployment is sound. The rules and warnings are in the SQL function check_consumer, for all languages.
+
+The check also records that this function reads this queue. That must happen before the function commits a key that another function
+could mistake for its own (see `note_answers` in look_up.py).
+"""
 
 from __future__ import annotations
 
 import json
-import os
 import time
 from contextlib import suppress
+from typing import Any, Literal, NoReturn
 
 from ..batch.invocation import Invocation
 from ..batch.report import _count, write_metrics
 from ..ground.driver import _execute, _first
+from ..ground.errors import Outage
 from ..ground.sql import _literal, _schema
 from ..record.messages import Message
+from .look_up import count_outage, may_share_key, query_with_retry, reader_sql
 
 # How often a process asks, for each consumer and queue, in seconds.
 EVERY = 600
@@ -21,45 +27,61 @@ NOW = "CAST(extract(epoch FROM now()) AS text)"
 # The consumer names of all inboxes in this process.
 own_names: set[str] = set()
 
-_due: dict[str, float] = {}
+NO_ACCESS = "the SQL function check_consumer is missing, or the role may not execute it: run `python -m lambda_inbox migrate`"
+
+# When each check is due, and its last result. "unknown" means that it has failed. While it is "blocked", no message may run.
+# The time is the wall clock's, which goes on while the environment is frozen.
+_last_checks: dict[str, tuple[float, Literal["unknown", "passed", "blocked"]]] = {}
 
 
 async def check_deployment(invocation: Invocation, messages: list[Message]) -> None:
-    """Logs and counts the database's warnings, such as that another function uses this consumer's name."""
-    consumer, queue, item = invocation.consumer, _queue_of(messages), messages[0].item
-    if not _function_name() or not queue:
+    """Logs and counts the database's warnings, such as that another function uses this consumer's name. Raises if the check finds that
+    no message can run safely, or if it fails and the batch depends on it."""
+    if not (reader := reader_sql(invocation, messages[0])):
         return
-    # On a stream, a duplicate may be the work of another function.
-    has_skipped = item and any(it.state.is_done for it in messages)
-    if not _is_due(f"{consumer} {queue}") and not (has_skipped and _is_due(f"{consumer} {queue} skipped")):
+    due, standing = _last_checks.get(reader, (0, "unknown"))
+    if time.time() < due and (standing == "passed" or not _must_pass(standing, messages)):
+        # On a stream, a duplicate may be the work of another function. That check has its own rate limit.
+        has_skipped = messages[0].item and any(it.state.is_done for it in messages)
+        if not has_skipped or time.time() < _last_checks.get(f"{reader} skipped", (0, standing))[0]:
+            return
+        _last_checks[f"{reader} skipped"] = time.time() + EVERY, standing
+    must_pass = _must_pass(standing, messages)
+    try:
+        findings = await _query_findings(invocation, reader, must_pass)
+    except Exception:
+        if must_pass:
+            raise
+        findings = None
+    if findings is None:
+        _last_checks[reader] = time.time() + EVERY, "unknown"
         return
-    # No message depends on it.
-    with suppress(Exception):
-        answer = json.loads(await _ask(invocation, queue) or "{}")
-        for metric, warning in answer.get("warnings", {}).items():
-            invocation.log("warn", warning)
-            _count(consumer, [metric])
-        # If the prune has stopped, the alarms on its gauges must still work.
-        for group, gauges in answer.get("prune", {}).get("gauges", {}).items():
-            write_metrics(group, gauges, function_name=answer["prune"]["function_name"])
+    _last_checks[reader] = time.time() + EVERY, "blocked" if "outage" in findings else "passed"
+    for metric, warning in findings.get("warnings", {}).items():
+        invocation.log("warn", warning)
+        _count(invocation.consumer, [metric])
+    # If the prune has stopped, the alarms on its gauges must still work.
+    for group, gauges in findings.get("prune", {}).get("gauges", {}).items():
+        write_metrics(group, gauges, function_name=findings["prune"]["function_name"])
+    if "outage" in findings:
+        _fail(invocation, findings["outage"])
+
+
+def _must_pass(standing: str, messages: list[Message]) -> bool:
+    return standing == "blocked" or any(map(may_share_key, messages))
+
+
+def _fail(invocation: Invocation, why: str) -> NoReturn:
+    count_outage(invocation)
+    raise Outage(f"consumer {invocation.consumer} cannot use its database: {why}")
 
 
 async def warnings_now(invocation: Invocation, messages: list[Message]) -> object:
     """Returns the warnings for `inboxctl verify`, even if the check is not due. Returns None if the database cannot say."""
-    if _function_name() and messages and messages[0].state.is_done and (queue := _queue_of(messages)):
+    if messages and messages[0].state.is_done and (reader := reader_sql(invocation, messages[0])):
         with suppress(Exception):
-            return json.loads(await _ask(invocation, queue) or "{}").get("warnings")
+            return (await _query_findings(invocation, reader, must_pass=False) or {}).get("warnings")
     return None
-
-
-def _function_name() -> str:
-    return os.environ.get("AWS_LAMBDA_FUNCTION_NAME", "")
-
-
-def _queue_of(messages: list[Message]) -> str:
-    """A self-managed Kafka has no ARN."""
-    item = messages[0].item
-    return str(messages[0].record.get("eventSourceARN") or (item.source if item else ""))
 
 
 def privileges_sql() -> str:
@@ -69,28 +91,24 @@ def privileges_sql() -> str:
     return f"SELECT concat({NOW}, ' ', {is_read_committed}) WHERE {may_call}"
 
 
-async def _ask(invocation: Invocation, queue: str) -> str | None:
-    """If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now()."""
+async def _query_findings(invocation: Invocation, reader: str, must_pass: bool) -> dict[str, Any] | None:
+    """Returns the result of the SQL function `check_consumer`. With `must_pass`, a failure is an outage."""
+
+    async def ask(query: Any, sql: str) -> Any:
+        return await (query_with_retry(invocation, sql, query=query) if must_pass else _first(await _execute(query, sql)))
+
+    # If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
     if (tables := invocation.privileges) is None:
         try:
-            tables = await _first(await _execute(invocation.query, privileges_sql()))
+            tables = await ask(invocation.query, privileges_sql())
         except TimeoutError:
             # Without a look-up, this is the first query after a pause. The timeout has discarded the dead connection, so try again.
-            tables = await _first(await _execute(invocation.query, privileges_sql()))
+            tables = await ask(invocation.query, privileges_sql())
     if not tables:
-        return None
+        return _fail(invocation, NO_ACCESS) if must_pass else None
     began, is_read_committed = tables.split(" ")
-    reader = ", ".join(map(_literal, [invocation.consumer, _function_name(), queue]))
     check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
     # At a stricter level, two functions that start at once would not see each other. `write` costs more round trips.
     query = invocation.query if is_read_committed == "t" else invocation.write
-    answer: str | None = await _first(await _execute(query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}"))
-    return answer
-
-
-def _is_due(occasion: str) -> bool:
-    """Whether it is time to ask. If so, the next wait begins. The wall clock goes on while the environment is frozen."""
-    if time.time() < _due.get(occasion, 0):
-        return False
-    _due[occasion] = time.time() + EVERY
-    return True
+    findings: dict[str, Any] = json.loads(await ask(query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}") or "{}")
+    return findings

@@ -26,8 +26,8 @@ class PostgresEngine:
         await self.invocation.form.check_tables(self.invocation)
 
     async def skip_duplicates(self, messages: list[Message]) -> None:
-        """Marks the messages whose keys have already committed, and logs any warnings about the keys
-        and the deployment. The look-up may be omitted, because the claim also detects a duplicate."""
+        """Marks the messages whose keys have already committed, logs any warnings about the keys, and
+        checks the deployment. The look-up may be omitted, because the claim also detects a duplicate."""
         invocation = self.invocation
         if self.look_up_policy:
             can_claim_ahead = self._can_claim_ahead(messages)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -9,6 +11,7 @@ from ..batch.invocation import Invocation, note_mismatch
 from ..batch.report import _count
 from ..ground.driver import _execute, _first, _roll_back
 from ..ground.errors import FIX, Outage, Unusable, is_unstorable, name_the_fix
+from ..ground.sql import _literal, _schema, jsonb
 from ..key.key import Key, is_plain
 from ..record.messages import Message
 from ..record.released_keys import FormerKey, former_keys
@@ -70,17 +73,49 @@ async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | Form
     if not questions:
         return
     sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint) for it, key in questions])
-    answers = str(await query_with_retry(invocation, sql, query=query))
-    if len(answers) != len(questions) or answers.strip("ndm"):
+    await note_answers(invocation, questions, sql, query)
+
+
+async def note_answers(invocation: Invocation, questions: Sequence[tuple[Message, Key | FormerKey]], sql: str, query: Any = None) -> None:
+    """Runs a query that returns a letter for each question, and notes the answers. In the same round trip, the SQL function
+    `refuse_duplicates` checks that no other function has committed the keys that it finds."""
+    if any(may_share_key(it) for it, _ in questions) and (reader := reader_sql(invocation, questions[0][0])):
+        rows = [(key.id, key.source, _delivery_of(it)) if may_share_key(it) else () for it, key in questions]
+        sql = f"SELECT {_schema()}.refuse_duplicates({reader}, {jsonb(rows)}, ({sql}))"
+    answers, _, why = str(await query_with_retry(invocation, sql, query=query) or "").partition(" ")
+    if len(answers) != len(questions) or answers.strip("ndms"):
         raise TypeError("`query` must return the query's result")
     for (message, _), answer in zip(questions, answers):
+        state = message.state
         # The first key that is known decides, and the message's own key is asked first.
-        if answer == "n" or message.state.is_done or message.state.is_mismatch:
+        if answer == "n" or state.is_done or state.is_mismatch or state.is_refused:
             continue
         if answer == "m":
             note_mismatch(invocation, message)
+        elif answer == "s":
+            state.note_refusal(why)
         else:
-            message.state.note_key_found()
+            state.note_key_found()
+
+
+def _delivery_of(message: Message) -> str | None:
+    """A character that the database's encoding lacks would fail the whole query."""
+    delivery = str(message.record["messageId"])
+    return delivery if is_plain(delivery) else None
+
+
+def may_share_key(message: Message) -> bool:
+    """Whether this is an SQS message whose key can also reach another function through another queue, which a MessageId cannot. Stream
+    records are excluded, because all functions see the same record id, so a key's row does not tell which of them wrote it."""
+    return bool(message.key and message.key.source != "sqs" and not message.item and not message.is_ignored)
+
+
+def reader_sql(invocation: Invocation, message: Message) -> str | None:
+    """The consumer, the function and the queue as SQL arguments, or None if one of them has no name, as in a test."""
+    # A self-managed Kafka has no ARN.
+    queue = str(message.record.get("eventSourceARN") or (message.item.source if message.item else ""))
+    names = [invocation.consumer, os.environ.get("AWS_LAMBDA_FUNCTION_NAME", ""), queue]
+    return ", ".join(map(_literal, names)) if all(names) else None
 
 
 def count_outage(invocation: Invocation) -> None:
