@@ -1281,8 +1281,8 @@ Resources:
     Properties:
       AlarmDescription: >-
         Messages are failing because of a bug in a handler. If the log contains HAPPENS AGAIN, each delivery repeats the handler's
-        writes, so disable the event source mapping now. Writes can also be repeated if the consumer connects through a proxy. On Citus,
-        the log may instead report that a setup script is missing. See "A handler breaks its transaction" in docs/guide/operating.md.
+        writes, so disable the event source mapping now. Writes can also be repeated if the consumer connects through a proxy.
+        See "A handler breaks its transaction" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.boundary_violations
       Dimensions: *Consumer
@@ -1314,8 +1314,8 @@ Resources:
     Properties:
       AlarmDescription: >-
         Either another function uses this consumer's name, or this function's consumer name has changed. If two functions share a name,
-        each skips the events that the other received first, and that work is never done. If the name has changed, the new name has no
-        keys, so duplicates are processed again. See "Two functions under one name" in docs/guide/operating.md.
+        neither processes the events that the other received first, so those events fail or are skipped. If the name has changed, the
+        new name has no keys, so duplicates are processed again. See "Two functions under one name" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.shared_names
       Dimensions: *Consumer
