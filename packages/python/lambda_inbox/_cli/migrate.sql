@@ -75,6 +75,7 @@ WITH inbox AS (
         'note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean)',
         'note_sent(uuid[], text[], bytea[])',
         'open_transactions()',
+        'other_readers(text, text, text)',
         'outbox_backlog()',
         'outbox_id(text, text, text, bytea, text, integer)',
         'parked_backlog(text[])',
@@ -88,6 +89,7 @@ WITH inbox AS (
         'publish_again(uuid, text, text, jsonb)',
         'publish_for(text, jsonb, integer, text, text, jsonb, text, integer, text, boolean, integer)',
         'readable(bytea)',
+        'refuse_duplicates(text, text, text, jsonb, text)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
         'replace_result(uuid, text, boolean, text, text)',
@@ -188,7 +190,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
+    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -2681,14 +2683,15 @@ $_______________________________________________________________$;
 
 -- migrations/09_checks.sql
 
--- Configuration checks. A consumer calls check_consumer() for its first batch and then every ten minutes, to find out whether its name is
--- shared or has changed, whether Citus is set up, and whether its prune has stopped. A prune calls check_prune() after each run.
+-- Configuration checks. A consumer calls check_consumer() before its first batch and then every ten minutes, to find out whether its name
+-- is shared or has changed, whether Citus is set up, and whether its prune has stopped. It calls refuse_duplicates() before it
+-- acknowledges a duplicate. A prune calls check_prune() after each run.
 --
 -- Planning the long queries takes milliseconds in a new session, and they usually find nothing. So each one runs only if a short query
 -- shows that it could find something. The functions that use inbox_reader have the owner's privileges, so that a role needs no grant on it.
 
--- The Lambda functions that use each consumer name, and the queues or streams that they read. Two functions with the same name would skip
--- each other's messages: see "Two functions under one name" in docs/guide/operating.md.
+-- The Lambda functions that use each consumer name, and the queues or streams that they read. Two functions with the same name share
+-- their keys: see "Two functions under one name" in docs/guide/operating.md.
 DO $_______________________________________________________________$
 BEGIN
     IF to_regclass('"lambda_inbox".inbox_reader') IS NULL THEN
@@ -2763,23 +2766,97 @@ BEGIN
         WHERE (consumer, function_name, queue) = ($1, $2, $3) AND last_seen > now() - interval '1 minute' AND quarters[1] = this_quarter
             AND last_seen >= ALL (SELECT first_seen FROM "lambda_inbox".inbox_reader WHERE consumer = $1) AND last_seen > first_seen
     ) THEN
-        -- SNS starts two functions at the same instant. Without the lock, neither would see the other's row.
-        PERFORM pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_reader ' || $1, 0));
-        INSERT INTO "lambda_inbox".inbox_reader AS r (consumer, function_name, queue, quarters) VALUES ($1, $2, $3, ARRAY[this_quarter])
-        ON CONFLICT (consumer, function_name, queue)
-        DO UPDATE SET last_seen = now(), quarters = (this_quarter || array_remove(r.quarters, this_quarter))[:96];
-        DELETE FROM "lambda_inbox".inbox_reader WHERE last_seen < now() - interval '90 days' AND NOT is_accepted;
+        BEGIN
+            -- SNS starts two functions at the same instant. Without the lock, neither would see the other's row.
+            PERFORM pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_reader ' || $1, 0));
+            INSERT INTO "lambda_inbox".inbox_reader AS r (consumer, function_name, queue, quarters) VALUES ($1, $2, $3, ARRAY[this_quarter])
+            ON CONFLICT (consumer, function_name, queue)
+            DO UPDATE SET last_seen = now(), quarters = (this_quarter || array_remove(r.quarters, this_quarter))[:96];
+            DELETE FROM "lambda_inbox".inbox_reader WHERE last_seen < now() - interval '90 days' AND NOT is_accepted;
+        EXCEPTION WHEN lock_not_available THEN
+            -- An error can fail the caller's batch, which is unnecessary if another execution environment has just recorded it.
+            IF NOT EXISTS (
+                SELECT FROM "lambda_inbox".inbox_reader
+                WHERE (consumer, function_name, queue) = ($1, $2, $3) AND last_seen > now() - interval '30 minutes'
+            ) THEN
+                RAISE;
+            END IF;
+        END;
     END IF;
     -- shared_names() reports a name only if two different functions have used it, and at most one of them is the caller.
     IF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_reader WHERE consumer = $1 AND function_name <> $2) THEN
         RETURN NULL;
     END IF;
     RETURN (
-        SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '
-            'it as a duplicate, and ITS WORK NEVER HAPPENS. Give each function a name of its own. A new name has no keys, so '
-            'follow "Two functions under one name" in docs/guide/operating.md, which also says how to accept a shared name',
+        SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second cannot '
+            'process it: an SQS message fails, and a stream record IS SKIPPED. Give each function a name of its own. '
+            'A new name has no keys, so follow "Two functions under one name" in docs/guide/operating.md, which also says how to '
+            'accept a shared name',
             consumer, readers)
         FROM "lambda_inbox".shared_names($1));
+END $_______________________________________________________________$;
+
+-- Returns the other functions that use the caller's consumer name for other queues, and when they may have committed keys. As in
+-- shared_names(), a function does the same work as the caller if it reads all of the caller's queues, or if both are accepted.
+CREATE OR REPLACE FUNCTION "lambda_inbox".other_readers(consumer text, function_name text, queue text)
+RETURNS TABLE (name text, active tstzrange)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $_______________________________________________________________$
+#variable_conflict use_column
+BEGIN
+    IF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_reader WHERE consumer = $1 AND function_name <> $2) THEN
+        RETURN;
+    END IF;
+    RETURN QUERY
+    WITH caller AS (
+        SELECT array_agg(queue) || $3 AS queues, bool_or(is_accepted) AS is_accepted
+        FROM "lambda_inbox".inbox_reader WHERE consumer = $1 AND function_name = $2
+    ), other AS (
+        SELECT *, array_agg(queue) OVER its_rows AS queues, bool_or(is_accepted) OVER its_rows AS is_any_accepted
+        FROM "lambda_inbox".inbox_reader WHERE consumer = $1 AND function_name <> $2 WINDOW its_rows AS (PARTITION BY function_name)
+    )
+    -- A function commits keys for some time after its check: until the next check is due, and its invocation has ended.
+    SELECT other.function_name, tstzrange(least(first_seen, last_seen) - interval '1 hour', last_seen + interval '1 hour')
+    FROM caller, other
+    WHERE other.queue <> ALL (caller.queues) AND NOT other.queues @> caller.queues AND (caller.is_accepted AND is_any_accepted) IS NOT TRUE;
+END $_______________________________________________________________$;
+
+-- Decides which SQS messages must not be acknowledged although their keys exist. That is the case if a key was committed for another
+-- MessageId while one of the other_readers() was active, because this function may never have done the work.
+--
+-- `messages` has [id, source, MessageId] for each message, or [] if its key cannot be shared. In the time-ordered layout, a fourth element
+-- has the send time in milliseconds. `answers` has the first letter of look_up()'s result for each message. Returns `answers` with an
+-- 's' for each refused message. If there is any, a space and the reason follow.
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_duplicates(consumer text, function_name text, queue text, messages jsonb, answers text)
+RETURNS text LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $_______________________________________________________________$
+DECLARE
+    letters text;
+    other text;
+BEGIN
+    IF answers !~ '[dm]' OR NOT EXISTS (SELECT FROM "lambda_inbox".other_readers($1, $2, $3)) THEN
+        RETURN answers;
+    END IF;
+    -- If the row is missing, for example because the prune has just deleted it, any of the other functions may have written it.
+    EXECUTE format($query$
+        WITH other AS MATERIALIZED (SELECT * FROM "lambda_inbox".other_readers($1, $2, $3))
+        SELECT string_agg(CASE WHEN writer IS NULL THEN answer ELSE 's' END, '' ORDER BY place), min(writer)
+        FROM ROWS FROM (jsonb_array_elements($4), string_to_table($5, NULL)) WITH ORDINALITY AS listed (message, answer, place)
+        LEFT JOIN LATERAL (
+            SELECT processed_at, coalesce(transport_message_id, message_id) AS delivery FROM %s
+                AND message_id = message ->> 0 AND source = message ->> 1 LIMIT 1) AS stored ON true,
+        LATERAL (
+            SELECT min(name) AS writer FROM other
+            WHERE answer <> 'n' AND message <> '[]' AND (delivery = message ->> 2) IS NOT TRUE AND (active @> processed_at) IS NOT FALSE
+        ) AS found$query$,
+        CASE WHEN messages -> 0 ->> 3 IS NULL
+            -- No index serves IS TRUE, so the planner uses the primary key.
+            THEN '"lambda_inbox".inbox WHERE (consumer = $1) IS TRUE'
+            ELSE '"lambda_inbox".inbox_by_time WHERE consumer = $1 AND sent_at = to_timestamp((message ->> 3)::float8 / 1000)' END)
+    INTO letters, other USING $1, $2, $3, $4, $5;
+    RETURN CASE WHEN other IS NULL THEN letters ELSE format(
+        '%s the key exists, but the function %s may have committed it, because it reads another queue under the same consumer name. If '
+        'the functions do different work, give each its own name: see "Separate two functions" in docs/guide/repairs.md. If they do '
+        'the same work or one has replaced the other, run: UPDATE "lambda_inbox".inbox_reader SET is_accepted = true WHERE consumer = %L',
+        letters, other, $1) END;
 END $_______________________________________________________________$;
 
 -- Returns the name under which a function has read this queue before, if it has changed in the last hour and the keys were not copied.
@@ -2891,8 +2968,8 @@ BEGIN
     RETURN json_build_object('function_name', prune.function_name, 'gauges', json_build_object('prune', records, 'outbox', outbox));
 END $_______________________________________________________________$;
 
--- Runs a consumer's checks. Returns JSON, in which `warnings` has a message for each metric that the consumer must increment. Call it
--- outside of any transaction, and ignore its errors.
+-- Runs a consumer's checks. Returns JSON, in which `warnings` has a message for each metric that the consumer must increment. If it has
+-- an `outage`, no message may run. Call it outside of any transaction, and before committing a key that another function may receive too.
 CREATE OR REPLACE FUNCTION "lambda_inbox".check_consumer(consumer text, function_name text, queue text, own_names text[])
 RETURNS text LANGUAGE plpgsql SET lock_timeout = '250ms' AS $_______________________________________________________________$
 DECLARE
@@ -2912,17 +2989,21 @@ BEGIN
         SELECT FROM "lambda_inbox".inbox_retention AS r
         WHERE r.function_name IS NOT NULL AND (r.reported_at > now() - interval '75 minutes') IS NOT TRUE
     ) THEN
-        prune := "lambda_inbox".gauges_of_stopped_prune(consumer);
+        BEGIN
+            prune := "lambda_inbox".gauges_of_stopped_prune(consumer);
+        EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
+            -- The gauges are not worth failing a batch.
+        END;
     END IF;
     RETURN json_strip_nulls(json_build_object(
         'warnings', json_build_object(
             'shared_names', CASE WHEN shared IS NOT NULL OR former IS NULL THEN shared ELSE format(
                 'this function has changed its consumer name from %s to %s. The new name has no keys of earlier messages, so one '
                 'that is delivered again IS PROCESSED TWICE. See "A function has a new consumer name" in '
-                'docs/guide/operating.md', former, consumer) END,
-            'boundary_violations', CASE WHEN lacks_script THEN
-                'this database has Citus, and citus_two_phase.sql is not in effect, so a crash can process a message twice. Run that '
-                'script on the coordinator. The command `migrate --print-citus` of inboxctl or of the package prints it' END),
+                'docs/guide/operating.md', former, consumer) END),
+        'outage', CASE WHEN lacks_script THEN
+            'this database has Citus, but the objects of citus_two_phase.sql are missing or disabled, so a crash could process a message '
+            'twice: run the migration on the coordinator, with `inboxctl migrate`, the package''s `migrate` or the migrate function' END,
         'prune', prune))::text;
 END $_______________________________________________________________$;
 
@@ -2961,6 +3042,7 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".note_reader(text, text, text),
     "lambda_inbox".note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean),
     "lambda_inbox".note_sent(uuid[], text[], bytea[]),
+    "lambda_inbox".other_readers(text, text, text),
     "lambda_inbox".outbox_backlog(),
     "lambda_inbox".outbox_id(text, text, text, bytea, text, integer),
     "lambda_inbox".parked_backlog(text[]),
@@ -2970,6 +3052,7 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".publish_again(uuid, text, text, jsonb),
     "lambda_inbox".publish_for(text, jsonb, integer, text, text, jsonb, text, integer, text, boolean, integer),
     "lambda_inbox".readable(bytea),
+    "lambda_inbox".refuse_duplicates(text, text, text, jsonb, text),
     "lambda_inbox".refuse_other_commits(),
     "lambda_inbox".release_records(uuid[], uuid[]),
     "lambda_inbox".replace_result(uuid, text, boolean, text, text),

@@ -31,7 +31,8 @@ BEGIN
         'UPDATE outbox.refusals', 'UPDATE outbox.error', 'UPDATE outbox.done_at', 'UPDATE inbox_parked', 'DELETE inbox_parked',
         'EXECUTE is_first_row_of_a_claim', 'EXECUTE flush', 'EXECUTE claim', 'EXECUTE has_committed', 'EXECUTE stored_id',
         'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failure', 'EXECUTE readable',
-        'EXECUTE watch_locks', 'EXECUTE limit_statement_time', 'EXECUTE next_outbox_position', 'EXECUTE lock_unsent', 'EXECUTE note_sent'
+        'EXECUTE watch_locks', 'EXECUTE limit_statement_time', 'EXECUTE next_outbox_position', 'EXECUTE lock_unsent', 'EXECUTE note_sent',
+        'EXECUTE check_consumer', 'EXECUTE note_reader', 'EXECUTE former_name', 'EXECUTE other_readers', 'EXECUTE refuse_duplicates'
     ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
         ARRAY['SELECT inbox_by_time', 'INSERT inbox_by_time']
     END) <@ ARRAY(
@@ -52,6 +53,9 @@ BEGIN
         GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_consumer";
         GRANT EXECUTE ON FUNCTION lambda_inbox.limit_statement_time, lambda_inbox.watch_locks, lambda_inbox.readable
             TO "lambda_inbox_consumer";
+        -- For the checks of the consumer name.
+        GRANT EXECUTE ON FUNCTION lambda_inbox.check_consumer, lambda_inbox.note_reader, lambda_inbox.former_name,
+            lambda_inbox.other_readers, lambda_inbox.refuse_duplicates TO "lambda_inbox_consumer";
         -- For functions in other languages.
         GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
             TO "lambda_inbox_consumer";
