@@ -193,9 +193,6 @@ impl Verify {
         let name_result = name::check(consumer, warnings.as_ref());
         let code = name::accept_code(warnings.as_ref());
         report.add("name", self.unless_accepted(code, name_result));
-        for problem in warnings.iter().flat_map(name::other_problems) {
-            report.add("database", Err(problem));
-        }
         let queued_probe = Probe::new(target, consumer);
         let mut can_send_to_queue = report.add("response", queued_probe.check_response().await);
         if can_send_to_queue {

@@ -47,17 +47,3 @@ pub(super) fn check(consumer: &Consumer, warnings: Option<&Warnings>) -> CheckRe
         )),
     }
 }
-
-/// Returns the database's other warnings as failures, for example that a Citus database lacks
-/// `citus_two_phase.sql`.
-pub(super) fn other_problems(warnings: &Warnings) -> impl Iterator<Item = Problem> {
-    let others = warnings.iter().filter(|(key, _)| *key != WARNING_KEY);
-    others
-        .filter_map(|(_, warning)| warning.as_ref())
-        .map(|warning| {
-            Problem::failed(
-                format!("The database warns that {warning}."),
-                "Follow the instructions in the warning.",
-            )
-        })
-}

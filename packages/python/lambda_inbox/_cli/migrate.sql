@@ -2726,7 +2726,8 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
     ), side_by_side AS (
         SELECT consumer, one.function_name, other.function_name FROM seen AS one JOIN seen AS other USING (consumer, source)
         WHERE one.function_name <> other.function_name AND source ~ '^(arn:[^:]*:)?(kinesis|dynamodb|kafka|mq):' AND (
-            -- If one replaces the other, both get batches for some minutes. Four quarters take more than half an hour.
+            -- When one function replaces another, both receive batches for a few minutes. So we require four shared 15-minute intervals,
+            -- which span more than half an hour.
             least(cardinality(one.quarters), cardinality(other.quarters)) >= 4
                 AND (one.quarters[:4] <@ other.quarters OR other.quarters[:4] <@ one.quarters)
             -- If they have begun together, neither replaces the other.
@@ -2877,7 +2878,7 @@ BEGIN
         WHERE (present.consumer, present.function_name, present.queue) = ($1, $2, $3)
             AND present.first_seen > greatest(former.last_seen, now() - interval '1 hour')
             AND "lambda_inbox".last_commit(former.consumer) > '-infinity'
-            -- A function that has used two names at a time makes its inboxes as it needs them, such as one for each tenant.
+            -- If the function has used two names at once, it creates inboxes on demand, such as one per tenant, so this is not a rename.
             AND NOT EXISTS (SELECT FROM other WHERE consumer <> former.consumer AND last_seen > former.first_seen)
             AND NOT EXISTS (
                 SELECT FROM (SELECT * FROM "lambda_inbox".inbox WHERE consumer = $1 ORDER BY processed_at LIMIT 1000) AS oldest
@@ -2890,7 +2891,8 @@ END $_______________________________________________________________$;
 -- Records that a prune function has finished a run. Returns JSON's null, unless a name in `consumers` seems to be wrong. In that case it
 -- returns a `warning`, and in `records` the parked_backlog() that includes the consumers that were probably meant.
 --
--- A consumer that has never had a message is unknown too, so a name counts as wrong only if an active consumer has no prune.
+-- An unknown name may just belong to a consumer that has not received a message yet. So a name is reported as wrong only if there is also
+-- an active consumer whose keys nobody prunes.
 CREATE OR REPLACE FUNCTION "lambda_inbox".check_prune(consumers text[], function_name text) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s' SET enable_seqscan = off
 SET enable_sort = off SET jit = off AS $_______________________________________________________________$
@@ -2961,7 +2963,8 @@ BEGIN
         records := json_build_object('parked_records', records -> 'parked', 'oldest_waiting_record', records -> 'oldest_seconds');
     END IF;
     IF has_table_privilege(to_regclass('"lambda_inbox".outbox'), 'SELECT') THEN
-        -- Only above the alarm's threshold. A lower figure would end an alarm that fires because the relay has stopped too.
+        -- Report the age only if it exceeds the alarm's threshold. If the relay has stopped too, its alarm is already firing, and a lower
+        -- value would clear it.
         SELECT json_build_object('oldest', seconds) INTO outbox
         FROM CAST("lambda_inbox".outbox_backlog()::json ->> 'oldest_seconds' AS float8) AS seconds WHERE seconds > 600;
     END IF;

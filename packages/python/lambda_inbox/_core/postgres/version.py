@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 31
+SCHEMA_VERSION_MIN = 33
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "delete_results(text[], timestamptz, boolean, integer, text)"
+NEWEST_FUNCTION = "refuse_duplicates(text, text, text, jsonb, text)"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
