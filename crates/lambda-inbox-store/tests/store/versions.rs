@@ -16,7 +16,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         33,
-        "b1f528f9e349cd0f128f0a879ade83850ccd1bd34aebff16c8e290ebd0fed907",
+        "1abd1c33dfd3915c4cfc69fadbc5db86dbf1207366e03b7fb69d335d33471e41",
     ),
 ];
 
