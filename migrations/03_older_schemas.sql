@@ -91,6 +91,29 @@ BEGIN
     END IF;
 END $$;
 
+-- Version 34 added these columns.
+DO $$
+BEGIN
+    IF to_regclass('lambda_inbox.inbox_call') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_call') AND attname = 'request_hash') THEN
+        ALTER TABLE lambda_inbox.inbox_call
+            ADD request_hash bytea,
+            ADD message_source text COLLATE "C",
+            ADD message_id text COLLATE "C",
+            ADD has_written boolean NOT NULL DEFAULT false;
+    END IF;
+END $$;
+
+-- Version 34 added columns to this function's result, which CREATE OR REPLACE cannot do.
+DO $$
+BEGIN
+    IF EXISTS (
+        SELECT FROM pg_proc WHERE oid = to_regprocedure('lambda_inbox.unknown_calls(text, uuid, integer)') AND 'message_id' <> ALL (proargnames)
+    ) THEN
+        DROP FUNCTION lambda_inbox.unknown_calls(text, uuid, integer);
+    END IF;
+END $$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $$
 DECLARE
@@ -106,7 +129,10 @@ BEGIN
             'take_due(text, bigint)',
             -- These now have more arguments. A call that omits the optional ones would be ambiguous if both signatures existed.
             'begin_call(text, text, text, uuid, float8, uuid)',
+            'begin_call(text, text, text, uuid, float8, uuid, text)',
             'end_call(text, text, text, uuid, bytea)',
+            'end_call(text, text, text, uuid, bytea, text, text)',
+            'lock_call(text, text, text)',
             'replace_result(uuid, text, boolean, text)',
             'resolve_call(uuid, boolean, text)'
         ]) AS signature

@@ -5,12 +5,14 @@
 -- runs with its caller's privileges, checks its caller, or is listed in docs/SECURITY.md. The role scripts grant EXECUTE on claim(),
 -- claim_message() and the other functions that consumers call.
 GRANT EXECUTE ON FUNCTION
-    lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text),
+    lambda_inbox.accept_call(uuid, text),
+    lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text),
+    lambda_inbox.calls_of_message(text, integer),
     lambda_inbox.check_consumer(text, text, text, text[]),
     lambda_inbox.check_prune(text[], text),
     lambda_inbox.claim_set(text, jsonb, interval, interval),
     lambda_inbox.delete_results(text[], timestamp with time zone, boolean, integer, text),
-    lambda_inbox.end_call(text, text, text, uuid, bytea, text, text),
+    lambda_inbox.end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean),
     lambda_inbox.failed_before(text, uuid[]),
     lambda_inbox.find_unsent(text, text),
     lambda_inbox.flush(),

@@ -243,7 +243,8 @@ DO $$ BEGIN
   DROP TABLE IF EXISTS inbox, inbox_by_time, inbox_call, inbox_failure, inbox_parked, inbox_reader, inbox_retention,
     inbox_two_phase, migration, outbox, outbox_salt;
   DROP SEQUENCE IF EXISTS inbox_flush, outbox_position;
-  DROP FUNCTION IF EXISTS begin_call, check_consumer, check_prune, claim, claim_message, claim_set, commit_in_two_phases,
+  DROP FUNCTION IF EXISTS accept_call, begin_call, calls_of_message,
+    check_consumer, check_prune, claim, claim_message, claim_set, commit_in_two_phases,
     delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
     has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
     limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of,

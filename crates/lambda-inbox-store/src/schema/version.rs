@@ -7,10 +7,10 @@
 use super::Schema;
 
 /// The oldest schema version that this release works with.
-pub const SCHEMA_VERSION_MIN: i64 = 33;
+pub const SCHEMA_VERSION_MIN: i64 = 34;
 
 /// A function that the migration to [`SCHEMA_VERSION_MIN`] creates.
-const NEWEST_FUNCTION: &str = "refuse_duplicates(text, text, text, jsonb, text)";
+const NEWEST_FUNCTION: &str = "accept_call(uuid, text)";
 
 impl Schema {
     /// Returns an SQL condition that is true if the schema has [`SCHEMA_VERSION_MIN`] or later.

@@ -19,7 +19,9 @@ WITH inbox AS (
     SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
     FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
     WHERE pronamespace = schema AND signature IN (
-        'begin_call(text, text, text, uuid, double precision, uuid, text)',
+        'accept_call(uuid, text)',
+        'begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text)',
+        'calls_of_message(text, integer)',
         'check_consumer(text, text, text, text[])',
         'check_prune(text[], text)',
         'claim(text, text, text, timestamp with time zone, text, interval)',
@@ -27,7 +29,7 @@ WITH inbox AS (
         'claim_set(text, jsonb, interval, interval)',
         'commit_in_two_phases()',
         'delete_results(text[], timestamp with time zone, boolean, integer, text)',
-        'end_call(text, text, text, uuid, bytea, text, text)',
+        'end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean)',
         'failed_before(text, uuid[])',
         'find_unsent(text, text)',
         'flush()',
@@ -42,7 +44,7 @@ WITH inbox AS (
         'last_commit(text)',
         'let_only_the_inbox_commit(regclass)',
         'limit_statement_time(integer, boolean)',
-        'lock_call(text, text, text)',
+        'lock_call(text, text, text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
         'look_up(text, text, text, bytea)',
@@ -89,7 +91,10 @@ WITH inbox AS (
         'watch_locks(boolean)',
         'why_unsendable(text, text, jsonb, text, integer, integer)',
         -- The migration drops these, which only their owner can do.
+        'begin_call(text, text, text, uuid, double precision, uuid, text)',
+        'end_call(text, text, text, uuid, bytea, text, text)',
         'find_attempt(text, text, text)',
+        'lock_call(text, text, text)',
         'prune_calls(text[], timestamp with time zone, integer)',
         'prune_results(text[], timestamp with time zone, integer)')
     UNION ALL

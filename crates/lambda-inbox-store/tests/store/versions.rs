@@ -24,7 +24,8 @@ const HASHES: &[(i64, &str)] = &[
 const LAST_RELEASE: &str = "32";
 
 /// The functions of that version that the last release never calls.
-const UNUSED_BY_LAST_RELEASE: [&str; 3] = ["find_attempt", "prune_calls", "prune_results"];
+const UNUSED_BY_LAST_RELEASE: [&str; 4] =
+    ["find_attempt", "lock_call", "prune_calls", "prune_results"];
 
 /// The owner and the privileges of each object, without the partitions, whose names differ.
 const PRIVILEGES: &str = "SELECT concat_ws(' ', name, pg_get_userbyid(owner), ARRAY(\
@@ -143,7 +144,11 @@ async fn each_call_of_the_last_release_finds_exactly_one_function() {
         let [(_, arguments, result)] = found[..] else {
             panic!("{name} must exist exactly once: {found:?}");
         };
-        assert_eq!(*result, old_result, "{name}");
+        // A table may get more columns, because the callers select theirs by name.
+        assert!(
+            result.starts_with(old_result.trim_end_matches(')')),
+            "{name}"
+        );
         let added = arguments.strip_prefix(&old_arguments).expect(&name);
         let mut added = added.split(", ").filter(|argument| !argument.is_empty());
         assert!(

@@ -5,10 +5,10 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 33;
+const SCHEMA_VERSION_MIN = 34;
 
 /** A function that the migration to that version creates. */
-const NEWEST_FUNCTION = 'refuse_duplicates(text, text, text, jsonb, text)';
+const NEWEST_FUNCTION = 'accept_call(uuid, text)';
 
 const OUTDATED =
   `the inbox's tables are older than schema version ${SCHEMA_VERSION_MIN}, which this release needs: ` +

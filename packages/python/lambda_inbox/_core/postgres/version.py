@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 33
+SCHEMA_VERSION_MIN = 34
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "refuse_duplicates(text, text, text, jsonb, text)"
+NEWEST_FUNCTION = "accept_call(uuid, text)"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
