@@ -38,9 +38,6 @@ export interface DatabaseConfig {
  * after an outage or a stuck handler: `exactlyOnce`, the Redis inbox, `once` without timeouts, custom adapters, and clients that run their
  * own transactions.
  *
- * Do not use `once` in a container image with SnapStart. Environments that are restored from one snapshot can generate the same random ID
- * for an attempt, so the inbox would mistake the second attempt for the first, and repeat a call that has no result yet.
- *
  * @example
  * import { databaseConfig } from 'lambda-inbox/connect';
  * import { Pool } from 'pg';

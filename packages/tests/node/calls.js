@@ -34,7 +34,7 @@ async function stored() {
 /** A function that makes one call for each order, and books its result. */
 function charging({ call = cards.charge, check, checkAfterSeconds } = {}, inbox = inboxOn(shop.pool)) {
   return inbox.handler(async ({ body: { id } }, tx) => {
-    const result = await inbox.once('charge', id, () => call(id), { check: check && (() => check(id)), checkAfterSeconds });
+    const result = await inbox.once('charge', { id }, () => call(id), { id, check: check && (() => check(id)), checkAfterSeconds });
     await tx.query(insert(result));
   });
 }

@@ -8,11 +8,12 @@ const { Pool } = require('pg');
 const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }));
 
 exports.handler = inbox.handler(async ({ body: order }, tx) => {
-  const result = await inbox.once('charge', order.id, () => {
+  const charge = () => {
     console.log('calling the card service');
     if (order.result === null) throw new Error('the response was lost');
     return order.result;
-  });
+  };
+  const result = await inbox.once('charge', { id: order.id }, charge, { id: order.id });
   await tx.query('INSERT INTO charge VALUES ($1, $2)', [order.id, result]);
 });
 
@@ -22,6 +23,6 @@ exports.reports = inbox.handler(async ({ body: { id, result, times, json } }, tx
     console.log('calling the credit bureau');
     return json ? Array(times).fill(result) : result.repeat(times);
   };
-  const report = await inbox.once('report', id, buy, { json });
+  const report = await inbox.once('report', { id }, buy, { id, json });
   await tx.query('INSERT INTO charge VALUES ($1, $2)', [id, JSON.stringify(report)]);
 });

@@ -7,7 +7,7 @@ const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
 const { isDeepStrictEqual } = require('node:util');
-const { idempotencyKey } = require('../../node/core/key/key');
+const { detectsResends, idempotencyKey } = require('../../node/core/key/key');
 const { read, readingOf } = require('../../node/core/record/messages');
 const { rowId } = require('../../node/core/streams/parking/table');
 
@@ -24,7 +24,7 @@ const SETTINGS = [
 ];
 const FIELDS = [
   'key', 'poison', 'ignored', 'group', 'id', 'body', 'attributes', 'sent_at', 'json', 'idempotency_key', 'fingerprint', 'row_id', 'parked',
-  'reason', 'kafka_key', 'schemas',
+  'reason', 'kafka_key', 'schemas', 'detects_resends',
 ];
 
 /** What is wrong with how a case is written. No gap excuses it. */
@@ -57,6 +57,7 @@ function observe(message) {
     sent_at: Number(record.attributes?.SentTimestamp) || null,
     kafka_key: orElse(() => Buffer.from(record.attributes.KafkaKey, 'base64').toString('hex'), null),
     schemas: ['KeySchemaId', 'KeyDataFormat', 'ValueSchemaId', 'ValueDataFormat'].map((name) => record.attributes?.[name] ?? null),
+    detects_resends: detectsResends(message),
     idempotency_key: idempotencyKey('payments', key),
   };
 }

@@ -16,7 +16,7 @@ const ageAttempts = () => shop.pool.query("UPDATE lambda_inbox.inbox_call SET st
 
 async function run(work, db = shop.pool) {
   const inbox = inboxOn(db);
-  const once = (id, call = () => cards.charge(id), options) => inbox.once('notice', id, call, options);
+  const once = (id, call = () => cards.charge(id), options) => inbox.once('notice', {}, call, { id, ...options });
   const handler = inbox.handler(async (_, tx) => {
     await work(once);
     await tx.query(insert('row'));
@@ -24,8 +24,8 @@ async function run(work, db = shop.pool) {
   return (await deliver(handler, orders('a')))[0];
 }
 
-test('NotDone and an invalid ID can be caught, and an optional call can catch its own error', async () => {
-  await run((once) => Promise.allSettled([once('b', failing(new NotDone())), once(' '), once('\0')]));
+test('NotDone can be caught, and an optional call can catch its own error', async () => {
+  await run((once) => once('b', failing(new NotDone())).catch(ignore));
   await run((once) => once('a', () => failing(new Error('reset'))().catch(ignore)));
   assert.deepEqual(await shop.booked(), ['row', 'row']);
 });

@@ -56,7 +56,7 @@ test("after the first call, the server's timeout lets a transaction last as long
   const timeouts = [];
   const handler = inbox.handler(async ({ body }, tx) => {
     timeouts.push((await tx.query('SHOW idle_in_transaction_session_timeout')).rows[0].idle_in_transaction_session_timeout);
-    await inbox.once('charge', body.id, () => cards.charge(body.id));
+    await inbox.once('charge', {}, () => cards.charge(body.id), { id: body.id });
   });
   await invoke(handler, orders('a'));
   await invoke(handler, orders('b', 'c'));
@@ -67,7 +67,7 @@ test('with less than twice the longest call left, no call starts, but a stored r
   const inbox = inboxOn(shop.pool);
   const results = [];
   const handler = inbox.handler(async () => {
-    for (const id of 'aab') results.push(await inbox.once('charge', id, () => slowCharge(10_000)(id)));
+    for (const id of 'aab') results.push(await inbox.once('charge', {}, () => slowCharge(10_000)(id), { id }));
   });
   const [{ reason }] = await invoke(handler, orders('a'));
   assert.match(reason, /"b" was not started, because it might not finish/);
@@ -81,7 +81,7 @@ test('if recording the attempt uses up the time, the attempt is deleted and no c
     return query.apply(this, args);
   });
   const inbox = inboxOn((await open(t, 'pg')).db);
-  const handler = inbox.handler(() => clock.sleep(28_600).then(() => inbox.once('charge', 'a', () => cards.charge('a'))));
+  const handler = inbox.handler(() => clock.sleep(28_600).then(() => inbox.once('charge', {}, () => cards.charge('a'), { id: 'a' })));
   assert.match((await invoke(handler, orders('a')))[0].reason, /too little time left/);
   assert.deepEqual([cards.charged, await stored()], [[], {}]);
 });
@@ -93,7 +93,7 @@ test('a handler that is stopped during its check starts no call', async () => {
   let result;
   const check = () => clock.passWhile(later).then(() => cards.find('a'));
   const acts = {
-    a: () => (result = inbox.once('charge', 'a', () => cards.charge('a'), { check, checkAfterSeconds: 0 })),
+    a: () => (result = inbox.once('charge', { id: 'a' }, () => cards.charge('a'), { id: 'a', check, checkAfterSeconds: 0 })),
     b() {
       later.open();
       return result.catch(ignore);
@@ -110,7 +110,7 @@ test('a handler that is stopped during its check starts no call', async () => {
 test('a handler that fails while its attempt is being recorded starts no call', async () => {
   const inbox = inboxOn(shop.pool);
   await invoke(
-    inbox.handler(() => Promise.all([inbox.once('charge', 'a', () => cards.charge('a')), refuse()])),
+    inbox.handler(() => Promise.all([inbox.once('charge', {}, () => cards.charge('a'), { id: 'a' }), refuse()])),
     orders('a'),
   );
   assert.deepEqual([cards.charged, await stored()], [[], {}]);
@@ -119,7 +119,7 @@ test('a handler that fails while its attempt is being recorded starts no call', 
 test('the response waits for the running call of a handler that has failed', async (t) => {
   const exit = onLambda(t);
   const inbox = inboxOn(shop.pool);
-  const charge = () => inbox.once('charge', 'a', () => slowCharge(5000)('a'));
+  const charge = () => inbox.once('charge', {}, () => slowCharge(5000)('a'), { id: 'a' });
   await invoke(
     inbox.handler(() => Promise.all([charge(), clock.sleep(1000).then(refuse)])),
     orders('a'),
@@ -139,7 +139,7 @@ for (const isAwaited of [true, false]) {
     const exit = onLambda(t);
     const inbox = inboxOn(shop.pool);
     const handler = inbox.handler(async () => {
-      const result = inbox.once('charge', 'a', clock.hang);
+      const result = inbox.once('charge', {}, clock.hang, { id: 'a' });
       if (isAwaited) await result;
     });
     await invoke(handler, orders('a'));
@@ -153,7 +153,7 @@ test('outside of Lambda, a call that outlives its invocation still has its resul
   const later = gate();
   let result;
   await invoke(
-    inbox.handler(() => (result = inbox.once('charge', 'a', () => clock.passWhile(later)))),
+    inbox.handler(() => (result = inbox.once('charge', {}, () => clock.passWhile(later), { id: 'a' }))),
     orders('a'),
   );
   clock.block(60_000);
@@ -164,7 +164,7 @@ test('outside of Lambda, a call that outlives its invocation still has its resul
 test("a loop that catches each recipient's error is retried until it has reached all of them", async () => {
   const inbox = inboxOn(shop.pool);
   const handler = inbox.handler(async () => {
-    for (const id of 'abc') await inbox.once('notice', id, () => slowCharge(10_000)(id)).catch(ignore);
+    for (const id of 'abc') await inbox.once('notice', {}, () => slowCharge(10_000)(id), { id }).catch(ignore);
   });
   const event = orders('a');
   for (const expected of ['failed, retried', 'failed, retried', 'processed'])

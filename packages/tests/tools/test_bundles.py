@@ -20,7 +20,7 @@ import pg from 'pg';
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 const inbox = createInbox('short', pool, { key: '/id', logger: { debug() {}, info() {}, warn() {}, error() {} } });
 const short = inbox.handler(async (message, tx) => {
-  await inbox.publish(tx, 'arn:aws:sqs:us-east-1:123456789012:next', await inbox.once('charge', message.body.id, () => 'charge-1'));
+  await inbox.publish(tx, 'arn:aws:sqs:us-east-1:123456789012:next', await inbox.once('charge', message.body, () => 'charge-1'));
 });
 const released = exactlyOnce('released', (sql) => pool.query(sql), (record, claim) => claim.nothing());
 

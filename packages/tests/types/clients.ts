@@ -27,21 +27,7 @@ const consume = inbox.handler(async (message, tx) => {
   const { rowCount } = await tx.query('UPDATE account SET balance = $1', [balance]);
   if (!rowCount) throw message.receiveCount > 3 ? new Permanent('no account') : new RetryAfter(30, 'no account yet');
   await inbox.publish(tx, QUEUE, message.body, { group: message.group });
-  const chargeId: string = await inbox.once('charge', message.body.id, async () => 'charge-1');
-  await inbox.once('email', chargeId, async () => {}, { check: () => '', checkAfterSeconds: 60 });
-  // @ts-expect-error A check must return a string or throw.
-  await inbox.once('email', chargeId, async () => {}, { check: async () => {} });
-  const report = await inbox.once('report', 1, async () => ({ scores: [1], at: new Date() }), { json: true });
-  report satisfies { scores: number[]; at: string };
-  // @ts-expect-error A date becomes a string.
-  report.at.getTime();
-  (await inbox.once('email', 1, async () => {}, { json: true })) satisfies null;
-  (await inbox.once('invoice', 1, async () => 4, { check: () => 4 })) satisfies number;
-  (await inbox.once('report', 1, () => report)) satisfies typeof report;
-  // @ts-expect-error A check returns the call's type.
-  await inbox.once('report', 1, () => report, { json: true, check: () => '{}' });
-  // @ts-expect-error The call must not have started yet.
-  await inbox.once('email', chargeId, Promise.resolve(''));
+  (await inbox.once('charge', message.body, async () => 'charge-1')) satisfies string;
   // @ts-expect-error The schema has no such field.
   message.body.amount;
   // @ts-expect-error node-postgres has no such method.

@@ -5,7 +5,7 @@
 const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
 const { nextTurn } = require('../ground/deadline');
 const { Violation, reason } = require('../ground/errors');
-const { codeIn, mayWrite, statementsOf } = require('./statement');
+const { codeIn, mayWrite, statementsOf, writeIn } = require('./statement');
 
 /** @typedef {Set<Promise<void>>} Scope A transaction, as the set of its nested ones that have not ended. */
 
@@ -21,6 +21,12 @@ const { codeIn, mayWrite, statementsOf } = require('./statement');
  * @type {import('node:async_hooks').AsyncLocalStorage<Scope[]>}
  */
 const scopes = new AsyncLocalStorage();
+
+/**
+ * The calls of `once` around the caller.
+ * @type {import('node:async_hooks').AsyncLocalStorage<{ queries: Queries, onWrite: (write: string) => void }[]>}
+ */
+const watchers = new AsyncLocalStorage();
 
 const SAVEPOINT = /^(savepoint|release|rollback(?:\s+\w+)?\s+to)\s+(?:savepoint\s+)?(\S+)/;
 
@@ -58,6 +64,7 @@ class Queries {
 
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
+    this.noteWrite(() => writeIn(sql));
     if (this.#stage === 'draining') this.#fault ??= `the handler returned, but its work on tx went on running: ${AWAIT}`;
     if (/advisory/i.test(sql)) this.#noteLocks(codeIn(sql));
     const statements = this.#savepoints.size || /savepoint/i.test(sql) ? statementsOf(sql) : [];
@@ -82,6 +89,19 @@ class Queries {
     /** @type {typeof answer} */
     const followed = follow();
     return followed;
+  }
+
+  /** Reports the writes that `work` causes in this transaction. @type {<T>(onWrite: (write: string) => void, work: () => T) => T} */
+  watchWrites(onWrite, work) {
+    return watchers.run([...(watchers.getStore() ?? []), { queries: this, onWrite }], work);
+  }
+
+  /** @param {() => string | undefined} describe Returns the write, if there is one. It only runs inside of `watchWrites`. */
+  noteWrite(describe) {
+    for (const { queries, onWrite } of watchers.getStore() ?? []) {
+      const write = queries === this && describe();
+      if (write) onWrite(write);
+    }
   }
 
   get isIdle() {

@@ -66,6 +66,7 @@ class Publications {
     };
     if (!own) return store();
     own.run.hasPublished = true;
+    own.run.queries?.noteWrite(() => 'publish');
     const stored = new Watched((resolve) => resolve(store()));
     // If nobody awaits it, its error fails the message and must not end the process.
     Promise.prototype.then.call(stored, undefined, () => {

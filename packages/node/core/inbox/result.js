@@ -3,16 +3,12 @@
 // What a handler of createInbox returns.
 
 const { throwIfFailure } = require('../outcome/returned');
-const { isMissingResult } = require('./call-results');
 
 /**
  * Returns the queries that we must wait for. Throws if the result reports a failure, or if we cannot know whether the work was done.
  * @type {(result: any) => unknown[]}
  */
 function checkResult(result) {
-  // A handler that only returns the results of its calls does not use them.
-  if (isMissingResult(result)) return [];
-  if (Array.isArray(result)) result = result.filter((item) => !isMissingResult(item));
   throwIfFailure(result);
   // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and all but Prisma's run again at each `await`.
   const listed = Array.isArray(result) ? result.filter((it) => typeof it?.then === 'function') : [];

@@ -82,6 +82,15 @@ function keyOf(found, subject) {
 }
 
 /**
+ * Whether a message keeps its key if the producer sends it again. AWS assigns a new id or position to each copy.
+ * @type {(message: { found?: Found, key?: Key }) => boolean}
+ */
+function detectsResends({ found, key }) {
+  if (found?.field && !key?.isWeak) return !['MessageDeduplicationId', 'SNS', 'EventBridge'].includes(found.field);
+  return /^(outbox$|rabbitmq$|dynamodb:)/.test(key?.source ?? '');
+}
+
+/**
  * The ids that the message has got on its way. The earliest is first, because most of its copies have that one.
  * @type {(subject: Subject) => Found[]}
  */
@@ -224,6 +233,6 @@ function causeOfMismatch(key) {
 }
 
 module.exports = {
-  PART_RULE, byAttribute, byDefault, byMessageId, causeOfMismatch, checkConsumer, fits, fitsAColumn, givenIds, idOf, idempotencyKey, isBlank, isNil,
-  isPlain, isStorable, keyOf, refuseRounded, storedId, uuid5,
+  PART_RULE, byAttribute, byDefault, byMessageId, causeOfMismatch, checkConsumer, detectsResends, fits, fitsAColumn, givenIds, idOf,
+  idempotencyKey, isBlank, isNil, isPlain, isStorable, keyOf, refuseRounded, storedId, uuid, uuid5,
 };

@@ -8,12 +8,13 @@ const { unwatched } = require('../clients/run');
 const { clock } = require('../ground/clock');
 const { Late, endsWithin } = require('../ground/deadline');
 const { hasState, reason } = require('../ground/errors');
-const { first, fromHex, literal, schema } = require('../ground/sql');
+const { bytes, first, fromHex, literal, schema } = require('../ground/sql');
 const { RESERVE_MS } = require('../record/messages');
 
 /**
- * `scope` owns the call, and is undefined if any message may use it.
- * @typedef {{ name: string, id: string, scope?: string, attempt: string, label: string, checkAfterSeconds: number, check?: () => unknown }} Call
+ * `id` is undefined if the call belongs to the message with this `key`. `scope` owns the call, and is undefined if any message may use it.
+ * @typedef {{ name: string, id?: string, scope?: string, key: { source: string, id: string }, requestHash: string, attempt: string,
+ *   label: string, checkAfterSeconds: number, check?: () => unknown, hasWritten?: boolean }} Call
  */
 
 /**
@@ -22,15 +23,12 @@ const { RESERVE_MS } = require('../record/messages');
  */
 
 /**
- * @typedef {{ state: 'call' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry' | 'other_scope', reason: string }
- *   | { state: 'unknown', attempt: string, reason: string }} CallState
+ * @typedef {{ state: 'call' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry', reason: string }
+ *   | { state: 'other_scope' | 'refused', reason: string } | { state: 'unknown', attempt: string, reason: string }} CallState
  */
 
 /** How long to wait for one response, because an idle connection may have died silently. It exceeds the SQL functions' lock timeout. */
 const RESPONSE_MS = 3000;
-
-/** The size of the longest result that end_call stores. */
-const RESULT_BYTES_MAX = 256 * 1024;
 
 /** The result of a call that is done, but whose value cannot be stored. @type {CallResult} */
 const MISSING = { kind: 'missing', result: '' };
@@ -78,7 +76,7 @@ class Calls {
       hasTime ? literal(call.attempt) : 'NULL',
       literal(String(call.checkAfterSeconds)),
       replaces ? literal(replaces) : 'NULL',
-      scopeSql(call),
+      ownerSql(call),
     ];
     try {
       const state = await this.#query('begin_call', call, values);
@@ -96,8 +94,8 @@ class Calls {
   }
 
   /**
-   * Stores a result, or deletes the attempt if `result` is null. Returns the result that the table has now. If the query fails, it returns
-   * `result`, because the message may still be able to commit, and `finish` tries again.
+   * Stores a result. If `result` is null, it deletes the attempt, or only records `hasWritten`. Returns the result that the table has now.
+   * If the query fails, it returns `result`, because the message may still be able to commit, and `finish` tries again.
    * @type {(call: Call, result: CallResult | null) => Promise<CallResult | null>}
    */
   end(call, result) {
@@ -126,12 +124,17 @@ class Calls {
       });
     await endsWithin(leftMs(), Promise.all([...this.#unrecorded].map(([call, result]) => retry(call, result))));
     for (const [call, result] of this.#unrecorded) {
-      const fields = { name: call.name, id: call.id, has_acted: result !== null, reason: reasons.get(call) ?? 'no time was left' };
+      const fields = {
+        name: call.name,
+        id: call.id ?? call.key.id,
+        has_acted: result !== null,
+        reason: reasons.get(call) ?? 'no time was left',
+      };
       log('warn', 'the outcome of a call was not stored, so `inboxctl calls` may list it as unknown', fields);
     }
     // Lambda would freeze such a call, and could thaw it after another delivery's check has found nothing.
     if (!this.sending.size || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-    for (const call of this.sending) log('warn', unknownOutcome(call), { name: call.name, id: call.id });
+    for (const call of this.sending) log('warn', unknownOutcome(call), { name: call.name, id: call.id ?? call.key.id });
     const labels = [...this.sending].map(({ label }) => label).join(', ');
     log(
       'error',
@@ -142,7 +145,8 @@ class Calls {
 
   /** @type {(call: Call, result: CallResult | null) => Promise<CallResult | null>} */
   async #record(call, result) {
-    const stored = await this.#query('end_call', call, [literal(call.attempt), resultSql(result), scopeSql(call)]);
+    const values = [literal(call.attempt), resultSql(result), ownerSql(call), String(Boolean(call.hasWritten))];
+    const stored = await this.#query('end_call', call, values);
     this.#unrecorded.delete(call);
     return result && stored;
   }
@@ -153,7 +157,7 @@ class Calls {
    */
   async #query(sqlFunction, call, values) {
     const { consumer, ends } = this.invocation;
-    const sql = `SELECT ${schema()}.${sqlFunction}(${[...[consumer, call.name, call.id].map(literal), ...values].join(', ')})`;
+    const sql = `SELECT ${schema()}.${sqlFunction}(${[...[consumer, call.name, call.id].map(nullable), ...values].join(', ')})`;
     let wasSent = false;
     /** @param {number} ms */
     const send = (ms) => unwatched(async () => queryAndCommit(this.client, sql, ms, () => (wasSent = true)));
@@ -167,14 +171,13 @@ class Calls {
 }
 
 /** Returns the arguments `result` and `kind` of end_call. @type {(outcome: CallResult | null) => string} */
-function resultSql(outcome) {
-  if (!outcome) return 'NULL, NULL';
-  const { result, kind } = Buffer.byteLength(outcome.result) <= RESULT_BYTES_MAX ? outcome : MISSING;
-  return `${fromHex(Buffer.from(result).toString('hex'))}, '${kind}'`;
-}
+const resultSql = (outcome) => (outcome ? `${bytes(outcome.result)}, '${outcome.kind}'` : 'NULL, NULL');
 
-/** @param {Call} call */
-const scopeSql = ({ scope }) => (scope === undefined ? 'NULL' : literal(scope));
+/** Returns the arguments from `scope` to `message_id`, which both functions have. @param {Call} call */
+const ownerSql = ({ scope, requestHash, key }) => [nullable(scope), fromHex(requestHash), literal(key.source), literal(key.id)].join(', ');
+
+/** @param {string} [text] */
+const nullable = (text) => (text === undefined ? 'NULL' : literal(text));
 
 /** @type {(error: unknown) => string} */
 function explain(error) {

@@ -113,7 +113,6 @@ class Steps {
     const { attempt, handler, message } = this;
     if (!message.isIgnored && !attempt.wasStopped) {
       this.#run = new Run(handler, this.invocation, message.record.messageId, () => this.#ends - clock.now());
-      this.#run.callScope = message.found?.scopeFromMessage;
       this.#queries = lent[1];
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);

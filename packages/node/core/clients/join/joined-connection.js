@@ -98,6 +98,7 @@ class JoinedConnection {
   /** @param {any[]} args */
   query(args) {
     this.stack.run.joined?.pendingWork.noteQuery();
+    this.stack.fence.queries.noteWrite(() => writeIn(sqlIn(args)));
     return this.#inOrder(() => this.#inTurn(args));
   }
 
