@@ -33,10 +33,10 @@ const inbox = createInbox(SERVICE, pool, { concurrency, logger });
 
 function callOnce(name, number, { json }) {
   const since = Date.now();
-  return inbox.once(name, number, () => ask(`make ${name} ${number} ${since}`, json), {
+  return inbox.once(name, { number }, () => ask(`make ${name} ${number} ${since}`, json), {
+    id: number,
     check: CHECK ? () => ask(`find ${name} ${number}`, json) : undefined,
     checkAfterSeconds: Number(CHECK_AFTER_SECONDS),
-    json,
   });
 }
 

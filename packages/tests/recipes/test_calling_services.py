@@ -67,7 +67,8 @@ class Calls:
         return self.function.invoke({"path": f"{self.sample}.handler", "Records": [message]})["error"]
 
     def unknown_calls(self):
-        return [id for (id,) in self.sql("SELECT id FROM lambda_inbox.inbox_call WHERE result IS NULL ORDER BY started_at")]
+        """Returns the ID in the key of each call's message."""
+        return [id for (id,) in self.sql("SELECT message_id FROM lambda_inbox.inbox_call WHERE result IS NULL ORDER BY started_at")]
 
     def test_each_card_is_charged_once_whatever_happens_to_the_first_request(self):
         cards = self.provider_for("charge_card")

@@ -13,7 +13,7 @@ const { deliver } = fromPackage('lambda-inbox/testing');
 const inbox = createInbox('payments', new Pool({ connectionString: process.env.DATABASE_URL }));
 let value;
 const handler = inbox.handler(async ({ body }) => {
-  value = await inbox.once(body.name ?? 'report', body.id, () => body.answer, body.options);
+  value = await inbox.once(body.name ?? 'report', { id: body.id }, () => body.answer, { id: body.id, ...body.options });
 });
 
 createInterface({ input: process.stdin }).on('line', async (line) => {

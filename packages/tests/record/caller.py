@@ -15,7 +15,8 @@ received = {}
 @inbox.handler
 def handler(message, _):
     body = message.body
-    received["value"] = inbox.once(body.get("name", "report"), body["id"], lambda: body["answer"], **body["options"])
+    request = {"id": body["id"]}
+    received["value"] = inbox.once(body.get("name", "report"), request, lambda: body["answer"], id=body["id"], **body["options"])
 
 
 for line in sys.stdin:

@@ -6,18 +6,17 @@ import { post, search } from './provider';
 
 const Payment = z.object({ attempt_id: z.string(), order_id: z.string(), card: z.string(), amount: z.int() });
 const Charge = z.object({ id: z.string(), reference: z.string(), status: z.string() });
-const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment });
+const inbox = createInbox('payments', new Pool(databaseConfig()), { schema: Payment, key: '/attempt_id' });
 
 export const handler = inbox.handler(async ({ body: payment }, tx) => {
-  const request = JSON.stringify({ reference: payment.attempt_id, card: payment.card, amount: payment.amount });
+  const request = { reference: payment.attempt_id, card: payment.card, amount: payment.amount };
   const call = async () => Charge.parse(await post('/charges', request, [402]));
   const check = async () => {
-    const charges = Charge.array().parse(await search('/charges', payment.attempt_id));
-    const found = charges.find((charge) => charge.reference === payment.attempt_id);
+    const charges = Charge.array().parse(await search('/charges', request.reference));
+    const found = charges.find((charge) => charge.reference === request.reference);
     if (!found) throw new NotDone('no charge found');
     return found;
   };
-  const charge = await inbox.once('charge', payment.attempt_id, call, { check });
-  const row = [payment.attempt_id, payment.order_id, charge.id, charge.status];
-  await tx.query('INSERT INTO charge VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', row);
+  const charge = await inbox.once('charge', request, call, { check });
+  await tx.query('INSERT INTO charge VALUES ($1, $2, $3, $4)', [payment.attempt_id, payment.order_id, charge.id, charge.status]);
 });

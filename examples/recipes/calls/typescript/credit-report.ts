@@ -6,11 +6,11 @@ import { post } from './provider';
 
 const Loan = z.object({ id: z.string(), company: z.string() });
 const Report = z.object({ score: z.int() });
-const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan });
+const inbox = createInbox('loans', new Pool(databaseConfig()), { schema: Loan, key: '/id' });
 
 export const handler = inbox.handler(async ({ body: loan }, tx) => {
-  const request = JSON.stringify({ reference: loan.id, company: loan.company });
-  const answer = await inbox.once('report', loan.id, () => post('/reports', request));
+  const request = { reference: loan.id, company: loan.company };
+  const answer = await inbox.once('report', request, () => post('/reports', request));
   const report = Report.parse(answer);
-  await tx.query('INSERT INTO credit_report VALUES ($1, $2) ON CONFLICT DO NOTHING', [loan.id, report.score]);
+  await tx.query('INSERT INTO credit_report VALUES ($1, $2)', [loan.id, report.score]);
 });

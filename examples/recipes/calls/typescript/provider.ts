@@ -18,8 +18,8 @@ const connect: buildConnector.connector = (options, done) =>
 const dispatcher = new Agent({ connect, pipelining: 0 });
 
 /** Returns the JSON body if the status is 2xx or in `accepted`. */
-export async function post(path: string, body: string, accepted: number[] = []): Promise<unknown> {
-  const response = await send(path, { method: 'POST', body }).catch((error) => {
+export async function post(path: string, request: object, accepted: number[] = []): Promise<unknown> {
+  const response = await send(path, { method: 'POST', body: JSON.stringify(request) }).catch((error) => {
     throw error.cause instanceof NotDone ? error.cause : error;
   });
   if (response.ok || accepted.includes(response.status)) return JSON.parse((await response.text()) || 'null');

@@ -5,7 +5,7 @@ import { Pool } from 'pg';
 import { z } from 'zod';
 
 const User = z.object({ id: z.string(), email: z.string() });
-const inbox = createInbox('emails', new Pool(databaseConfig()), { schema: User });
+const inbox = createInbox('emails', new Pool(databaseConfig()), { schema: User, key: '/id' });
 const agent = { keepAlive: false };
 const ses = new SESv2Client({ maxAttempts: 1, requestHandler: { connectionTimeout: 2000, httpAgent: agent, httpsAgent: agent } });
 
@@ -15,13 +15,13 @@ export const handler = inbox.handler(async ({ body: user }, tx) => {
     Destination: { ToAddresses: [user.email] },
     Content: { Simple: { Subject: { Data: 'Welcome' }, Body: { Text: { Data: 'Thank you for signing up.' } } } },
   });
-  const emailId = await inbox.once('welcome', user.id, async () => {
+  const emailId = await inbox.once('welcome', { to: user.email }, async () => {
     const sent = await ses.send(email, { abortSignal: AbortSignal.timeout(7000) }).catch((error) => {
       throw wasNotSent(error) ? new NotDone('SES refused or is unreachable', { cause: error }) : error;
     });
     return sent.MessageId;
   });
-  await tx.query('INSERT INTO welcome_email VALUES ($1, $2) ON CONFLICT DO NOTHING', [user.id, emailId]);
+  await tx.query('INSERT INTO welcome_email VALUES ($1, $2)', [user.id, emailId]);
 });
 
 function wasNotSent(error: NodeJS.ErrnoException & Partial<SESv2ServiceException>): boolean {
