@@ -4,6 +4,7 @@
 use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
 use lambda_inbox_store::Retention;
 use lambda_inbox_testkit::postgres::TestDatabase;
+use serde_json::Value;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
 
 const FIRST: &str = "00000000-0000-4000-8000-000000000001";
@@ -33,6 +34,37 @@ fn begin(id: &str, attempt: &str, check_after: i32) -> String {
 
 fn end(id: &str, attempt: &str, result: &str) -> String {
     format!("end_call('shop', 'charge', '{id}', '{attempt}', {result})")
+}
+
+/// The arguments of a call that belongs to the message order/7, and whose request has this hash.
+fn of_message(hash: &str) -> String {
+    format!("request_hash => {hash}, message_source => 'order', message_id => '7'")
+}
+
+fn begin_request(attempt: &str, hash: &str) -> String {
+    format!(
+        "begin_call('shop', 'charge', NULL, '{attempt}', 0, NULL, {})",
+        of_message(hash)
+    )
+}
+
+fn end_request(result: &str, hash: &str, has_written: bool) -> String {
+    format!(
+        "end_call('shop', 'charge', NULL, '{FIRST}', {result}, {}, has_written => {has_written})",
+        of_message(hash)
+    )
+}
+
+/// Returns the `state` and the `reason` that `begin_call` responds with.
+async fn decide(world: &mut World, function: &str) -> (String, String) {
+    let response = call(&mut world.connection, function).await;
+    let json: Value = serde_json::from_str(&response).expect(&response);
+    let field = |name: &str| json[name].as_str().unwrap_or_default().to_owned();
+    (field("state"), field("reason"))
+}
+
+async fn state(world: &mut World, function: &str) -> String {
+    decide(world, function).await.0
 }
 
 /// Adds a call whose attempt is a year old, and whose result was last used so many days ago.
@@ -80,6 +112,8 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
             ("unknown_calls()".to_owned(), may_operate),
             (format!("resolve_call('{FIRST}', false)"), may_operate),
             (format!("replace_result('{FIRST}', 'ch_1')"), may_operate),
+            (format!("accept_call('{FIRST}')"), may_operate),
+            ("calls_of_message('7', 10)".to_owned(), may_operate),
         ] {
             let is_denied = call(connection, &function).await == "42501";
             assert_eq!(is_denied, !is_allowed, "{privilege}: {function}");
@@ -141,6 +175,193 @@ async fn a_late_result_does_not_complete_the_call_of_another_scope() {
         assert!(call(&mut world.connection, &end).await.contains(scope));
         let results = world.texts("SELECT coalesce(result, '?') FROM lambda_inbox.inbox_call");
         assert_eq!(results.await, [stored]);
+    }
+}
+
+#[tokio::test]
+async fn different_keys_never_share_a_default_id_and_its_format_is_fixed() {
+    let mut world = World::new().await;
+    let random: String = (0..16).map(|n| format!("' || md5('{n}') || '")).collect();
+    let longest_source = "#".repeat(512);
+    for (source, id, expected) in [
+        ("a", "b#c", "call"),
+        ("a#b", "c", "call"),
+        ("a%23b", "c", "call"),
+        ("", "a#b#c", "call"),
+        ("b", "b#c", "call"),
+        ("a", "0197A1C2-6C2E-7D41-9C1A-0F4C5B6A7D8E", "call"),
+        ("a", "0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e", "unknown"),
+        ("a#b", "c", "unknown"),
+        (&longest_source, &random, "call"),
+    ] {
+        let begin = format!(
+            "begin_call('shop', 'charge', NULL, gen_random_uuid(), 0, NULL, NULL, NULL, '{source}', '{id}')"
+        );
+        assert_eq!(state(&mut world, &begin).await, expected, "{source} {id}");
+    }
+    let mut stored = ids(&mut world).await;
+    stored.retain(|id| id.len() < 512);
+    let expected = [
+        "key:#a#b#c",
+        "key:a#0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e",
+        "key:a#b#c",
+        "key:a%23b#c",
+        "key:a%2523b#c",
+        "key:b#b#c",
+    ];
+    assert_eq!(stored, expected);
+
+    for key in ["NULL, '7'", "'order', NULL", "'order', ' '"] {
+        let begin =
+            format!("begin_call('shop', 'charge', NULL, '{FIRST}', 0, NULL, NULL, NULL, {key})");
+        assert_eq!(call(&mut world.connection, &begin).await, "22023", "{key}");
+    }
+}
+
+#[tokio::test]
+async fn a_changed_request_is_refused_until_the_call_has_a_result_and_is_accepted() {
+    let mut world = World::new().await;
+    let accept = format!("accept_call('{FIRST}')");
+    let changed = begin_request(SECOND, "'b'");
+    assert_eq!(
+        state(&mut world, &begin_request(FIRST, "'a'")).await,
+        "call"
+    );
+
+    let (decision, reason) = decide(&mut world, &changed).await;
+    assert_eq!(decision, "refused");
+    assert!(
+        reason.contains(&format!("calls not-done {FIRST}")),
+        "{reason}"
+    );
+    let after_check = changed.replace("0, NULL", &format!("0, '{FIRST}'"));
+    assert_eq!(state(&mut world, &after_check).await, "refused");
+    assert_eq!(call(&mut world.connection, &accept).await, "P0002");
+    assert_eq!(
+        state(&mut world, &begin_request(SECOND, "'a'")).await,
+        "unknown"
+    );
+
+    let resolve = format!("resolve_call('{FIRST}', true, 'ch_1', 'text')");
+    call(&mut world.connection, &resolve).await;
+    let (decision, reason) = decide(&mut world, &changed).await;
+    assert_eq!(decision, "refused");
+    assert!(
+        reason.contains(&format!("calls accept {FIRST}")),
+        "{reason}"
+    );
+    assert!(
+        !reason.contains("not-done") && !reason.contains("ch_1"),
+        "{reason}"
+    );
+    assert_eq!(
+        state(&mut world, &begin_request(SECOND, "'a'")).await,
+        "done"
+    );
+
+    for other in [
+        format!("accept_call('{FIRST}', 'other')"),
+        format!("accept_call('{SECOND}')"),
+    ] {
+        assert_eq!(call(&mut world.connection, &other).await, "");
+    }
+    assert_eq!(state(&mut world, &changed).await, "refused");
+    assert!(
+        call(&mut world.connection, &accept)
+            .await
+            .contains("key:order#7")
+    );
+    assert_eq!(state(&mut world, &changed).await, "done");
+}
+
+#[tokio::test]
+async fn the_request_may_change_once_the_service_certainly_has_not_acted() {
+    for not_done in [
+        end_request("NULL", "'a'", false),
+        format!("resolve_call('{FIRST}', false)"),
+    ] {
+        let mut world = World::new().await;
+        call(&mut world.connection, &begin_request(FIRST, "'a'")).await;
+        call(&mut world.connection, &not_done).await;
+        assert_eq!(
+            state(&mut world, &begin_request(SECOND, "'b'")).await,
+            "call"
+        );
+        assert_eq!(
+            state(&mut world, &begin_request(FIRST, "'a'")).await,
+            "refused"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_late_result_keeps_the_request_that_it_answers() {
+    let mut world = World::new().await;
+    call(&mut world.connection, &begin_request(SECOND, "'b'")).await;
+    call(&mut world.connection, &end_request("'for a'", "'a'", false)).await;
+    call(&mut world.connection, &end_request("'for b'", "'b'", false)).await;
+    assert_eq!(
+        state(&mut world, &begin_request(SECOND, "'b'")).await,
+        "refused"
+    );
+    assert_eq!(
+        state(&mut world, &begin_request(SECOND, "'a'")).await,
+        "done"
+    );
+}
+
+#[tokio::test]
+async fn release_0_2_and_this_release_use_each_others_records() {
+    let old_begin =
+        |id| format!("begin_call('shop', 'charge', '{id}', gen_random_uuid(), 0, NULL, 'north')");
+    let old_end = |id| end(id, FIRST, "'ch_1', 'text', 'north'");
+    let new_begin =
+        |id, hash| old_begin(id).replace("'north'", &format!("'north', {}", of_message(hash)));
+    let mut world = World::new().await;
+
+    assert_eq!(state(&mut world, &old_begin("old")).await, "call");
+    assert_eq!(state(&mut world, &new_begin("old", "'a'")).await, "unknown");
+    call(&mut world.connection, &old_end("old")).await;
+    for hash in ["'a'", "'b'"] {
+        assert_eq!(state(&mut world, &new_begin("old", hash)).await, "done");
+    }
+
+    assert_eq!(state(&mut world, &new_begin("new", "'a'")).await, "call");
+    assert_eq!(state(&mut world, &old_begin("new")).await, "unknown");
+    call(&mut world.connection, &old_end("new")).await;
+    assert_eq!(state(&mut world, &old_begin("new")).await, "done");
+    assert_eq!(state(&mut world, &new_begin("new", "'b'")).await, "refused");
+}
+
+#[tokio::test]
+async fn a_call_that_has_written_is_refused_until_it_is_accepted() {
+    for (result, outcome) in [("'ch_1'", "done"), ("NULL", "unknown")] {
+        let mut world = World::new().await;
+        let retry = begin_request(SECOND, "'a'");
+        call(&mut world.connection, &begin_request(FIRST, "'a'")).await;
+        call(&mut world.connection, &end_request(result, "'a'", true)).await;
+        let outcomes = world.texts("SELECT outcome FROM lambda_inbox.calls_of_message('7', 10)");
+        assert_eq!(outcomes.await, [outcome]);
+        let (decision, reason) = decide(&mut world, &retry).await;
+        assert_eq!(decision, "refused");
+        assert!(reason.contains("inbox.outside"), "{reason}");
+
+        call(&mut world.connection, &end_request("'ch_1'", "'a'", false)).await;
+        assert_eq!(state(&mut world, &retry).await, "refused");
+        call(&mut world.connection, &format!("accept_call('{FIRST}')")).await;
+        assert_eq!(state(&mut world, &retry).await, "done");
+    }
+}
+
+#[tokio::test]
+async fn a_late_write_does_not_block_the_call_of_another_scope() {
+    let mut world = World::new().await;
+    let begin = "begin_call('shop', 'charge', 'a', gen_random_uuid(), 0, NULL, 'south')";
+    call(&mut world.connection, begin).await;
+    for (scope, expected) in [("north", "unknown"), ("south", "refused")] {
+        let write = format!("NULL, scope => '{scope}', has_written => true");
+        call(&mut world.connection, &end("a", FIRST, &write)).await;
+        assert_eq!(state(&mut world, begin).await, expected);
     }
 }
 
@@ -281,6 +502,10 @@ async fn no_function_reads_more_because_the_table_has_grown() {
         begin("new", FIRST, 0),
         end("new", FIRST, "NULL"),
         end("new", FIRST, "'ok'"),
+        begin_request(FIRST, "'a'"),
+        end_request("NULL", "'a'", true),
+        end_request("'ok'", "'a'", false),
+        "calls_of_message('7', 100)".to_owned(),
         "unknown_calls(NULL, NULL, 100)".to_owned(),
         "unknown_calls('shop', NULL, 100)".to_owned(),
         "unknown_calls('other', NULL, 100)".to_owned(),
@@ -304,7 +529,7 @@ async fn no_function_reads_more_because_the_table_has_grown() {
     }
     let fill = format!(
         "INSERT INTO lambda_inbox.inbox_call SELECT 'shop', 'charge', n, CASE n WHEN 3 THEN '{SECOND}' ELSE gen_random_uuid() END, now(), 0, \
-         CASE WHEN n % 2 = 0 THEN 'ok' END, CASE WHEN n % 2 = 0 THEN now() END FROM generate_series(1, {rows}) AS n"
+         CASE WHEN n % 2 = 0 THEN 'ok' END, CASE WHEN n % 2 = 0 THEN now() END, NULL, NULL, NULL, 'order', n FROM generate_series(1, {rows}) AS n"
     );
     world.run(fill).await;
     for function in &functions {
