@@ -2019,7 +2019,7 @@ BEGIN
     IF $6 NOT IN ('text', 'json', 'missing') THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text, json or missing';
     ELSIF $5 IS NULL AND $11 THEN
-        UPDATE lambda_inbox.inbox_call SET has_written = true WHERE (id, name, consumer) = (call_id, $2, $1);
+        UPDATE lambda_inbox.inbox_call SET has_written = true WHERE (id, name, consumer) = (call_id, $2, $1) AND (scope <> $7) IS NOT TRUE;
         RETURN json_build_object('result', NULL);
     ELSIF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
@@ -2167,7 +2167,7 @@ BEGIN
     IF NOT lambda_inbox.may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     ELSIF EXISTS (SELECT FROM lambda_inbox.unknown_calls(only_consumer, only_attempt)) THEN
-        RAISE object_not_in_prerequisite_state USING MESSAGE = format(
+        RAISE no_data_found USING MESSAGE = format(
             'the attempt %1$s has no result: find out whether the service has acted, and run `inboxctl calls done %1$s --result VALUE` '
             'or `inboxctl calls not-done %1$s`', only_attempt);
     END IF;
