@@ -158,7 +158,9 @@ fn describe_failure(name: &str, function: &FunctionKind, message: &str) -> Strin
     if let FunctionKind::Operate(command) = function {
         let refusals = [
             &format!("unknown variant `{command}`"),
+            "unknown variant `accept`",
             "unknown field `replace`",
+            "unknown field `resolve_each`",
         ];
         if let Some(refusal) = refusals.iter().find(|refusal| message.contains(*refusal)) {
             return format!(

@@ -197,7 +197,7 @@ pub(crate) enum Command {
         #[arg(long, global = true, display_order = 99)]
         yes: bool,
     },
-    /// List or resolve the calls to other services whose outcome is unknown
+    /// List or resolve the calls to other services that need an operator
     #[command(after_help = calls::HELP)]
     Calls {
         #[command(flatten)]

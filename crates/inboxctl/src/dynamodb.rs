@@ -67,6 +67,7 @@ impl DynamoDbKeys {
             now: humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
             keys: found.into_iter().map(|item| item.key).collect(),
             failures: Vec::new(),
+            calls: Some(Vec::new()),
             outbox: None,
             is_failure_log_used: false,
             keys_searched_back_to: None,

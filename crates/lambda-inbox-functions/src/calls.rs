@@ -1,12 +1,16 @@
-//! Implements the `calls` command, which lists and resolves the calls of `once` whose outcome is
-//! unknown.
+//! Implements the `calls` command, which lists and resolves the calls of `once` that need an
+//! operator.
 
 use crate::error::FunctionError;
 use crate::session::connect;
 use crate::settings::FunctionSettings;
-use lambda_inbox_store::inspect::{NewResult, replace_result, resolve_call, unknown_calls};
-use lambda_inbox_store::{CallResult, ResultKind};
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::inspect::{
+    NewResult, accept_call, replace_result, resolve_call, unknown_calls,
+};
+use lambda_inbox_store::{CallResult, ResultKind, Schema};
 use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -28,6 +32,10 @@ pub struct CallsCommand {
     /// The call to resolve, and its outcome.
     #[cfg_attr(feature = "clap", command(subcommand))]
     pub resolve: Option<CallResolution>,
+    /// Several calls to resolve on one connection. If some fail, the others are still resolved.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "clap", arg(skip))]
+    pub resolve_each: Vec<CallResolution>,
     /// How many calls to list, up to 10000.
     #[cfg_attr(feature = "clap", arg(long, value_name = "N", default_value = "100"))]
     pub limit: Option<u32>,
@@ -70,6 +78,12 @@ pub enum CallResolution {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
     },
+    /// Let retries use the result of a call whose request has changed, or that has written
+    #[non_exhaustive]
+    Accept {
+        /// The attempt's UUID, from the message's failure reason.
+        attempt: String,
+    },
 }
 
 // These constructors exist for `inboxctl`, and are not stable.
@@ -87,16 +101,29 @@ impl CallResolution {
     pub fn not_done(attempt: String) -> Self {
         Self::NotDone { attempt }
     }
+
+    pub fn accept(attempt: String) -> Self {
+        Self::Accept { attempt }
+    }
+
+    fn attempt(&self) -> &str {
+        let (Self::Done { attempt, .. } | Self::NotDone { attempt } | Self::Accept { attempt }) =
+            self;
+        attempt
+    }
 }
 
 /// The response to the `calls` command. It shows the selected calls as they were before any change.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CallsAnswer {
     /// The calls, by consumer and oldest first. Those that may still be running come last.
     pub calls: Vec<UnknownCall>,
     /// Whether `calls` was truncated.
     pub has_more: bool,
+    /// The attempt and the error of each item in `resolve_each` that failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<String>,
 }
 
 pub(crate) async fn calls(
@@ -113,62 +140,83 @@ async fn list_or_resolve(
 ) -> Result<CallsAnswer, FunctionError> {
     let schema = &FunctionSettings::from_env()?.schema;
     let pg = &mut connect(schema, until).await?;
-    let (attempt, result) = match &command.resolve {
-        Some(CallResolution::Done {
-            attempt,
-            result,
-            is_json,
-            ..
-        }) => (Some(attempt), Some(result_of(result, *is_json)?)),
-        Some(CallResolution::NotDone { attempt }) => (Some(attempt), None),
-        None => (None, None),
-    };
-    let attempt = attempt.map(String::as_str);
-    let result = result.as_ref();
-    let consumer = command.consumer.as_deref();
-    let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
-    let found = unknown_calls(pg, schema, consumer, attempt, limit, TIMEOUT).await;
-    let (mut calls, has_more) = found.map_err(FunctionError::Calls)?;
-    if calls.is_empty()
-        && let Some(CallResolution::Done {
-            attempt, replace, ..
-        }) = &command.resolve
-        && let Some(result) = result
-    {
-        let new = NewResult {
-            attempt,
-            consumer,
-            result,
-            may_overwrite: *replace,
-        };
-        let replaced = replace_result(pg, schema, new, command.dry_run, TIMEOUT).await;
-        calls = replaced.map_err(FunctionError::Calls)?;
-        let call = calls.first().ok_or(FunctionError::NoSuchAttempt)?;
-        if !command.dry_run {
-            tracing::warn!(
-                consumer = call.consumer,
-                name = call.name,
-                id = call.id,
-                attempt = call.attempt,
-                "a call's result was replaced by the calls command"
-            );
-        }
-    } else if let Some(attempt) = attempt {
-        let call = calls.first().ok_or(FunctionError::NoSuchAttempt)?;
-        let resolved = resolve_call(pg, schema, attempt, result, command.dry_run, TIMEOUT).await;
-        resolved.map_err(FunctionError::Calls)?;
-        if !command.dry_run {
-            tracing::warn!(
-                consumer = call.consumer,
-                name = call.name,
-                id = call.id,
-                attempt = call.attempt,
-                is_done = result.is_some(),
-                "a call with an unknown outcome was resolved by the calls command"
-            );
+    let mut answer = CallsAnswer::default();
+    if let Some(resolution) = &command.resolve {
+        answer
+            .calls
+            .push(resolve(pg, schema, &command, resolution).await?);
+    } else if command.resolve_each.is_empty() {
+        let consumer = command.consumer.as_deref();
+        let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
+        let found = unknown_calls(pg, schema, consumer, None, limit, TIMEOUT).await;
+        (answer.calls, answer.has_more) = found.map_err(FunctionError::Calls)?;
+    }
+    for resolution in &command.resolve_each {
+        let attempt = resolution.attempt();
+        match resolve(pg, schema, &command, resolution).await {
+            Ok(call) => answer.calls.push(call),
+            Err(error) => answer.errors.push(format!("{attempt}: {}", chain(&error))),
         }
     }
-    Ok(CallsAnswer { calls, has_more })
+    Ok(answer)
+}
+
+/// Applies one resolution, and returns its call.
+async fn resolve(
+    pg: &mut PgConnection,
+    schema: &Schema,
+    command: &CallsCommand,
+    resolution: &CallResolution,
+) -> Result<UnknownCall, FunctionError> {
+    let attempt = resolution.attempt();
+    let consumer = command.consumer.as_deref();
+    let is_dry_run = command.dry_run;
+    let result = match resolution {
+        CallResolution::Done {
+            result, is_json, ..
+        } => Some(result_of(result, *is_json)?),
+        _ => None,
+    };
+    let found = unknown_calls(pg, schema, consumer, Some(attempt), 1, TIMEOUT).await;
+    let (unknown, _) = found.map_err(FunctionError::Calls)?;
+    let (calls, action) = match (resolution, &result) {
+        (CallResolution::Accept { .. }, _) => {
+            let accepted = accept_call(pg, schema, attempt, consumer, is_dry_run, TIMEOUT).await;
+            (accepted, "a call was accepted")
+        }
+        (CallResolution::Done { replace, .. }, Some(result)) if unknown.is_empty() => {
+            let new = NewResult {
+                attempt,
+                consumer,
+                result,
+                may_overwrite: *replace,
+            };
+            let replaced = replace_result(pg, schema, new, is_dry_run, TIMEOUT).await;
+            (replaced, "a call's result was replaced")
+        }
+        _ if unknown.is_empty() => return Err(FunctionError::NoSuchAttempt),
+        (_, result) => {
+            let resolved =
+                resolve_call(pg, schema, attempt, result.as_ref(), is_dry_run, TIMEOUT).await;
+            (
+                resolved.map(|()| unknown),
+                "a call with an unknown outcome was resolved",
+            )
+        }
+    };
+    let call = calls.map_err(FunctionError::Calls)?.into_iter().next();
+    let call = call.ok_or(FunctionError::NoSuchAttempt)?;
+    if !is_dry_run {
+        tracing::warn!(
+            consumer = call.consumer,
+            name = call.name,
+            id = call.id,
+            attempt = call.attempt,
+            is_done = !matches!(resolution, CallResolution::NotDone { .. }),
+            "{action} by the calls command"
+        );
+    }
+    Ok(call)
 }
 
 /// Returns the result to store. The errors do not quote it, because they may be logged.

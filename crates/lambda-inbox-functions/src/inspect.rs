@@ -14,7 +14,7 @@ use tokio::time::Instant;
 pub use crate::explain::Explain;
 pub use lambda_inbox_store::inspect::{
     ConsumerStatus, Count, Explanation, FailedAttempt, FailedMessages, FailureCount, Failures,
-    Forgotten, OutboxMessageStatus, OutboxStatus, ProcessedKey, Status,
+    Forgotten, MessageCall, OutboxMessageStatus, OutboxStatus, ProcessedKey, Status,
 };
 
 /// The timeout for each statement. It also limits how long `forget` searches the time-ordered

@@ -84,7 +84,7 @@ pub enum OperateAnswer {
 /// | `{"examine": {}}` | gathers facts about the database: [`Examine`] |
 /// | `{"reopen": {"day": "..."}}` | reopens a pruned day of the time-ordered table: [`Reopen`] |
 /// | `{"parked": {"list": {}}}` | lists, retries, skips or drops records: [`ParkedCommand`] |
-/// | `{"calls": {}}` | lists or resolves calls with an unknown outcome: [`CallsCommand`] |
+/// | `{"calls": {}}` | lists, resolves or accepts the calls of `once`: [`CallsCommand`] |
 ///
 /// # Errors
 /// Returns a [`FunctionError`] if the command fails. Completed work is kept, and running the

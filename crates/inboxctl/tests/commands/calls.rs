@@ -3,7 +3,9 @@
 use crate::marked::marked;
 use crate::redrive::sqs;
 use crate::support::{World, with_aws};
+use lambda_inbox_testkit::proxy::Proxy;
 use serde_json::{Value, json};
+use sqlx::ConnectOptions;
 use std::path::Path;
 use std::process::Command;
 use wiremock::matchers::{any, body_string_contains};
@@ -30,6 +32,19 @@ impl World {
         let mut state = self.begin_charge("payments", "order-7", attempt, 0.0).await;
         state.as_object_mut().unwrap().remove("attempt");
         state
+    }
+
+    /// Begins a call of the message order/order-9, and returns the state of the database's decision.
+    async fn begin_request(&self, name: &str, attempt: &str, hash: &str) -> Value {
+        let sql = "SELECT lambda_inbox.begin_call('payments', $1, NULL, $2::uuid, 0, NULL, NULL, $3, 'order', 'order-9')";
+        let query = sqlx::query_scalar(sql).bind(name).bind(attempt);
+        let mut connection = self.database.connect().await.unwrap();
+        let decision: String = query
+            .bind(hash.as_bytes())
+            .fetch_one(&mut connection)
+            .await
+            .unwrap();
+        serde_json::from_str::<Value>(&decision).unwrap()["state"].take()
     }
 
     /// Runs a block of the runbook's section about an outage, as it is printed.
@@ -462,4 +477,147 @@ async fn an_operator_is_warned_about_a_check_and_told_how_to_correct_not_done() 
     let correction = format!("calls done {ENDED} --replace --result ch_1 --yes");
     let error = world.line(&correction).failed(3);
     assert!(error.contains("by mistake, pause the consumer"), "{error}");
+}
+
+#[tokio::test]
+async fn accept_needs_a_result_and_warns_before_it_releases_a_changed_request() {
+    let mut world = World::migrated().await;
+    let url = world.operator().await;
+    let run = |line: String| {
+        let words: Vec<_> = line.split_whitespace().collect();
+        world.run_with(&words, &[("DATABASE_URL", &url)])
+    };
+    let accept = |flags: &str| run(format!("calls accept {ENDED} {flags}"));
+    world.begin_request("charge", ENDED, "1400").await;
+    let said = accept("--yes").failed(3);
+    assert!(said.contains(&format!("calls done {ENDED}")), "{said}");
+    run(format!("calls done {ENDED} --result ch_1 --yes")).good();
+
+    assert!(accept("").failed(3).contains("--yes"));
+    assert!(
+        accept("--yes --consumer billing")
+            .failed(3)
+            .contains("no selected call")
+    );
+    let preview = accept("--dry-run").good();
+    assert!(
+        preview.contains("CURRENT values") && preview.contains("SKIPPED"),
+        "{preview}"
+    );
+    assert_eq!(
+        world.begin_request("charge", MISSING, "2400").await,
+        "refused"
+    );
+
+    let ended = accept("--yes --json");
+    assert!(ended.log.contains("was accepted"), "{}", ended.log);
+    assert!(!ended.log.contains("ch_") && !ended.output.contains("ch_"));
+    assert_eq!(ended.json()["calls"][0]["message_id"], "order-9");
+    assert_eq!(world.begin_request("charge", MISSING, "2400").await, "done");
+}
+
+#[tokio::test]
+async fn explain_lists_the_calls_of_a_message_without_a_key_but_not_their_results() {
+    let mut world = World::migrated().await;
+    world.begin_request("charge", ENDED, "a").await;
+    world.begin_request("mail\u{1b}", MISSING, "a").await;
+    world
+        .line(&format!("calls done {ENDED} --result ch_1 --yes"))
+        .good();
+    let list = world.line("calls").good();
+    assert!(
+        list.contains("MESSAGE") && list.contains(" order-9 "),
+        "{list}"
+    );
+
+    let charge =
+        format!(r#"made the call "charge" for "key:order#order-9": done (attempt {ENDED})"#);
+    let mail = r#""mail\u{1b}" for "key:order#order-9": its outcome is unknown"#;
+    let story = world.line("explain order-9").good();
+    assert!(story.contains(&charge) && story.contains(mail), "{story}");
+    let json = world.line("explain order-9 --json").json();
+    assert_eq!(json["calls"][0]["outcome"], "done");
+    assert!(!format!("{story}{json}").contains("ch_1"));
+    let other = world
+        .line("explain order-9 --consumer billing --json")
+        .json();
+    assert_eq!(other["calls"], json!([]));
+
+    for _ in 0..22 {
+        world.failure("payments", "order-9").await;
+    }
+    let story = world.line("explain sqs-of-order-9").good();
+    assert!(
+        story.contains(&charge) && story.contains("failed 22 times"),
+        "{story}"
+    );
+    assert_eq!(story.matches("no stock").count(), 1, "{story}");
+}
+
+#[tokio::test]
+async fn explain_says_so_if_its_role_may_not_list_calls() {
+    let mut world = World::migrated().await;
+    world.key("payments", "order", "order-9").await;
+    let role = world.database.create_role(&[]).await.unwrap();
+    let name = role.get_username();
+    let grants = format!(
+        "GRANT USAGE ON SCHEMA lambda_inbox TO \"{name}\"; GRANT SELECT ON ALL TABLES IN SCHEMA lambda_inbox TO \"{name}\""
+    );
+    world.sql(&grants).await;
+    let url = role.to_url_lossy().to_string();
+    let story = world
+        .run_with(&["explain", "order-9"], &[("DATABASE_URL", &url)])
+        .good();
+    assert!(
+        story.contains("was processed") && story.contains("are not shown"),
+        "{story}"
+    );
+    assert!(
+        !world
+            .line("explain order-9")
+            .good()
+            .contains("are not shown")
+    );
+}
+
+#[tokio::test]
+async fn many_attempts_need_one_connection_for_the_prompt_and_one_for_the_change() {
+    let world = world().await;
+    world
+        .begin_charge("payments", "order-8", MISSING, 0.0)
+        .await;
+    let options = world.database.options();
+    let proxy = Proxy::start(options.get_host(), options.get_port())
+        .await
+        .unwrap();
+    let url = proxy.options(&options).to_url_lossy().to_string();
+    let words = ["calls", "not-done", ENDED, RUNNING, MISSING, "--yes"];
+    let said = world.run_with(&words, &[("DATABASE_URL", &url)]).failed(3);
+    assert!(said.contains("1 of 3"), "{said}");
+    assert_eq!(proxy.connections(), 2);
+}
+
+#[tokio::test]
+async fn an_older_function_must_be_upgraded_for_accept_and_for_several_attempts() {
+    for (arguments, message) in [
+        (format!("accept {ENDED}"), "unknown variant `accept`"),
+        (
+            format!("not-done {ENDED} {RUNNING}"),
+            "unknown field `resolve_each`",
+        ),
+    ] {
+        let lambda = MockServer::start().await;
+        let refusal = ResponseTemplate::new(200).insert_header("x-amz-function-error", "Unhandled");
+        Mock::given(body_string_contains(message.split('`').nth(1).unwrap()))
+            .respond_with(refusal.set_body_json(json!({"errorMessage": message})))
+            .mount(&lambda)
+            .await;
+        let said = with_aws(
+            &lambda,
+            None,
+            &format!("calls {arguments} --yes --function shop"),
+        )
+        .failed(3);
+        assert!(said.contains("shop is older than inboxctl"), "{said}");
+    }
 }

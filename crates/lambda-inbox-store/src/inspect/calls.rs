@@ -1,14 +1,16 @@
-//! Lists and resolves the calls of `once` that have no result. The rules are in the SQL functions
-//! `unknown_calls`, `resolve_call` and `replace_result`, which the prune's role may use.
+//! Lists and resolves the calls of `once`. The rules are in the SQL functions of
+//! `migrations/07_calls.sql`, which the prune's role may use.
 
 use super::status::COUNT_MAX;
-use super::{format_utc_sql, query_rows};
+use super::{format_utc_sql, parse_row, query_rows};
 use crate::calls::CallResult;
 use crate::schema::Schema;
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
 use crate::tables::ddl::{Timeouts, begin, commit_or_roll_back};
 use serde::{Deserialize, Serialize};
+use sqlx::postgres::{PgArguments, Postgres};
+use sqlx::query::Query;
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
 
@@ -28,6 +30,10 @@ pub struct UnknownCall {
     pub started_at: String,
     /// Until when the call may be running, or `None` if that time has passed.
     pub running_until: Option<String>,
+    /// The scope of the key of the message that made the call.
+    pub message_source: Option<String>,
+    /// The ID in that key, or `None` if the record doesn't name its message.
+    pub message_id: Option<String>,
 }
 
 /// Returns up to `limit` calls, and whether there are more. `consumer` and `attempt` are filters.
@@ -40,7 +46,7 @@ pub async fn unknown_calls(
     timeout: Duration,
 ) -> sqlx::Result<(Vec<UnknownCall>, bool)> {
     let sql = format!(
-        "SELECT attempt, consumer, name, id, {} AS started_at, \
+        "SELECT attempt, consumer, name, id, message_source, message_id, {} AS started_at, \
            CASE WHEN running_until > clock_timestamp() THEN {} END AS running_until \
          FROM {}.unknown_calls(?1, ?2, {COUNT_MAX} + 1)",
         format_utc_sql("started_at"),
@@ -113,34 +119,58 @@ pub async fn replace_result(
     is_dry_run: bool,
     timeout: Duration,
 ) -> sqlx::Result<Vec<UnknownCall>> {
+    let query = changed_calls_query(schema, "replace_result($1::uuid, $2, $3, $4, $5)")
+        .bind(new.attempt)
+        .bind(&new.result.text)
+        .bind(new.may_overwrite)
+        .bind(new.consumer)
+        .bind(new.result.kind_name());
+    change_calls(connection, query, is_dry_run, timeout).await
+}
+
+/// Lets retries use the result of a call whose request has changed or that has written, and returns
+/// the calls that were changed. This scans the whole table. A dry run is rolled back.
+pub async fn accept_call(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    attempt: &str,
+    consumer: Option<&str>,
+    is_dry_run: bool,
+    timeout: Duration,
+) -> sqlx::Result<Vec<UnknownCall>> {
+    let query = changed_calls_query(schema, "accept_call($1::uuid, $2)");
+    change_calls(
+        connection,
+        query.bind(attempt).bind(consumer),
+        is_dry_run,
+        timeout,
+    )
+    .await
+}
+
+/// Returns a query for the rows of `function`, each as the JSON of an [`UnknownCall`].
+fn changed_calls_query<'q>(schema: &Schema, function: &str) -> Query<'q, Postgres, PgArguments> {
+    let sql = format!(
+        "SELECT (to_jsonb(c) || jsonb_build_object('started_at', {}))::text FROM {}.{function} AS c",
+        format_utc_sql("started_at"),
+        schema.quoted()
+    );
+    sqlx::query(AssertSqlSafe(sql)).persistent(false)
+}
+
+async fn change_calls(
+    connection: &mut PgConnection,
+    query: Query<'_, Postgres, PgArguments>,
+    is_dry_run: bool,
+    timeout: Duration,
+) -> sqlx::Result<Vec<UnknownCall>> {
     let timeouts = Timeouts {
         lock: timeout,
         statement: timeout,
     };
     begin(connection, timeouts).await?;
-    let sql = format!(
-        "SELECT attempt::text, consumer, name, id, {} FROM {}.replace_result($1::uuid, $2, $3, $4, $5)",
-        format_utc_sql("started_at"),
-        schema.quoted()
-    );
-    let rows = sqlx::query_as(AssertSqlSafe(sql))
-        .persistent(false)
-        .bind(new.attempt)
-        .bind(&new.result.text)
-        .bind(new.may_overwrite)
-        .bind(new.consumer)
-        .bind(new.result.kind_name())
-        .fetch_all(&mut *connection)
-        .await;
-    let to_call = |(attempt, consumer, name, id, started_at)| UnknownCall {
-        attempt,
-        consumer,
-        name,
-        id,
-        started_at,
-        running_until: None,
-    };
-    let calls = rows.map(|rows| rows.into_iter().map(to_call).collect());
+    let rows = query.fetch_all(&mut *connection).await;
+    let calls = rows.and_then(|rows| rows.iter().map(parse_row).collect());
     if is_dry_run && calls.is_ok() {
         return execute(connection, "ROLLBACK").await.and(calls);
     }

@@ -1,4 +1,4 @@
-//! Collects what the key tables, the failure log and the outbox have recorded about one message.
+//! Collects the keys, failed attempts, calls and outbox row of one message.
 
 use super::by_id::{ProcessedKey, id_variants, key_columns};
 use super::failures::is_log_used_sql;
@@ -11,10 +11,14 @@ use crate::sql::execute;
 use crate::sql::literal::Arguments;
 use crate::sql::statements::flush_sql;
 use crate::tables::time_ordered;
+use lambda_inbox_connect::sqlstate;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;
+
+/// The maximum number of calls to read for each message ID.
+const CALLS_MAX: u32 = 1_000;
 
 /// A row of the failure log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +66,26 @@ pub struct OutboxMessageStatus {
     pub error: Option<String>,
 }
 
-/// The keys, failed attempts and outbox message that match an id.
+/// A call that a message has made with `once`, without its result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageCall {
+    /// The consumer's name.
+    pub consumer: String,
+    /// The scope of the message's key.
+    pub message_source: String,
+    /// What the call does, such as `charge`.
+    pub name: String,
+    /// The call's ID.
+    pub id: String,
+    /// The UUID of the attempt.
+    pub attempt: String,
+    /// When the attempt was recorded.
+    pub started_at: String,
+    /// `done`, `running` or `unknown`.
+    pub outcome: String,
+}
+
+/// The keys, failed attempts, calls and outbox message that match an id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
     /// The id that was searched for.
@@ -73,6 +96,8 @@ pub struct Explanation {
     pub keys: Vec<ProcessedKey>,
     /// The failed attempts, newest first.
     pub failures: Vec<FailedAttempt>,
+    /// The calls, oldest first, or `None` if the role may not list calls.
+    pub calls: Option<Vec<MessageCall>>,
     /// The outbox message with this id.
     pub outbox: Option<OutboxMessageStatus>,
     /// Whether the failure log has any rows. If not, it is probably disabled, so an empty
@@ -120,6 +145,7 @@ pub async fn explain(
         explanation.keys = found.rows;
         explanation.keys_searched_back_to = found.searched_back_to;
     }
+    explanation.calls = inspector.find_calls(&explanation).await?;
     inspector.flush_if_needed(&explanation.keys).await?;
     Ok(explanation)
 }
@@ -155,6 +181,34 @@ pub(super) fn outbox_columns() -> String {
 }
 
 impl Inspector<'_> {
+    /// Returns the calls of the requested id in any scope, and those of the keys that were found.
+    async fn find_calls(&mut self, found: &Explanation) -> sqlx::Result<Option<Vec<MessageCall>>> {
+        let keys = found.keys.iter();
+        let keys = keys.map(|key| (Some(key.source.as_str()), Some(key.message_id.as_str())));
+        let failures = found.failures.iter();
+        let failures = failures.map(|row| (row.source.as_deref(), row.message_id.as_deref()));
+        let keys: Vec<_> = keys
+            .chain(failures)
+            .chain([(None, Some(&*found.id))])
+            .collect();
+        let sql = format!(
+            "SELECT DISTINCT consumer, message_source, name, id, attempt, outcome, {} AS started_at \
+             FROM (SELECT DISTINCT * FROM unnest((?1)::text[], (?2)::text[]) AS k (source, key)) AS k, \
+               {}.calls_of_message(key, {CALLS_MAX}) \
+             WHERE (message_source = source AND consumer = ?3) IS NOT FALSE ORDER BY started_at",
+            format_utc_sql("started_at"),
+            self.schema.quoted()
+        );
+        let arguments = Arguments::default()
+            .texts(keys.iter().map(|key| key.0))
+            .texts(keys.iter().map(|key| key.1))
+            .text(self.consumer);
+        match query_rows(self.connection, self.timeout, sql, &arguments).await {
+            Err(error) if sqlstate(&error).as_deref() == Some("42501") => Ok(None),
+            calls => calls.map(Some),
+        }
+    }
+
     /// Flushes the WAL if any of the keys may not be on disk yet. Such a key was stored with
     /// `LAMBDA_INBOX_ONE_FLUSH`, which appends a flag byte to its fingerprint. An operator may
     /// delete a message from the DLQ after seeing its key, so the key must be durable first.

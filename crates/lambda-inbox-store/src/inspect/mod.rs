@@ -5,8 +5,9 @@
 //! transactions, generally with a statement timeout. To stay fast on large tables, they use an
 //! index or read a bounded number of rows.
 //!
-//! Only [`forget()`], [`change_parked`], [`resolve_call`] and [`replace_result`] change data. Only
-//! [`examine()`] reads every schema version. Call [`start_session`] before the other queries.
+//! Only [`forget()`], [`change_parked`], [`resolve_call`], [`replace_result`] and [`accept_call`]
+//! change data. Only [`examine()`] reads every schema version. Call [`start_session`] before the
+//! other queries.
 
 mod activity;
 pub(crate) mod by_id;
@@ -30,12 +31,12 @@ mod session;
 mod status;
 
 pub use by_id::ProcessedKey;
-pub use calls::{NewResult, UnknownCall, replace_result, resolve_call, unknown_calls};
+pub use calls::{NewResult, UnknownCall, accept_call, replace_result, resolve_call, unknown_calls};
 pub use consumer::{readers_of, safe_age};
 pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,
 };
-pub use explain::{Explanation, FailedAttempt, OutboxMessageStatus, explain};
+pub use explain::{Explanation, FailedAttempt, MessageCall, OutboxMessageStatus, explain};
 pub use failures::{FailedMessages, Failures, LastFailure, failures, last_failures};
 pub use forget::{Forgotten, forget};
 pub use isolation::{IsolationDefaults, RoleIsolation};
@@ -143,11 +144,12 @@ pub(crate) async fn query_rows<T: DeserializeOwned>(
     let rows = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_all(connection)
         .await?;
-    let parse_row = |row: &PgRow| {
-        let json: String = row.try_get(0)?;
-        serde_json::from_str(&json).map_err(|error| sqlx::Error::Decode(error.into()))
-    };
     rows.iter().map(parse_row).collect()
+}
+
+/// Deserializes the JSON text in a row's first column.
+fn parse_row<T: DeserializeOwned>(row: &PgRow) -> sqlx::Result<T> {
+    serde_json::from_str(row.try_get(0)?).map_err(|error| sqlx::Error::Decode(error.into()))
 }
 
 /// Like [`query_rows`], but for a query that always returns one row.

@@ -1,4 +1,4 @@
-//! `inboxctl calls`: lists and resolves the calls of `once` whose outcome is unknown.
+//! `inboxctl calls`: lists and resolves the calls of `once` that need an operator.
 
 mod resolve;
 
@@ -10,12 +10,16 @@ use std::process::ExitCode;
 
 pub(crate) const HELP: &str = "A handler's `once` never repeats a call that has no result, for \
     example after a timeout or a crash. Unless the handler has a `check`, the message fails until \
-    you look up the call's ID in the service, and record whether the service has acted. Then \
+    you look up the call in the service, and record whether the service has acted. Then \
     redrive the message, or retry the parked record.
 
 An attempt cannot be resolved while it may still be running, which by default is for two minutes.
 
-`done` and `not-done` accept several attempts. If some fail, the others are still resolved, and \
+A message also fails if its call's request has changed since the call was made, or if the call \
+    wrote in the message's transaction. `accept` lets it continue with the earlier result. If the \
+    call has no result yet, use `done` first.
+
+Each command takes several attempts. If some fail, the others are still resolved, and \
     the exit code is 3. `done --result` also supplies the missing result of a call that is already \
     done, and with --replace, it overwrites a wrong result. Such a call is not listed, so take its \
     attempt from the failure reason. Messages that have already committed are not processed again.
@@ -26,13 +30,14 @@ An attempt cannot be resolved while it may still be running, which by default is
     result with \"Record a call\" in scripts/on-call.sql.
 
 status, explain, doctor and redrive also mention unknown calls if their database role may delete \
-    keys. A call is not linked to a message, so explain counts all of them, or those of --consumer.
+    keys. explain lists every call that its message has made, including the finished ones.
 
 Examples:
   inboxctl calls
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result ch_3PqK8w
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result-json '{\"id\": \"ch_3PqK8w\"}'
-  inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
+  inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e
+  inboxctl calls accept 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
 
 const RESOLVE_HINT: &str = "\
 If a call has a `check`, the next delivery runs it, and repeats the call if it finds nothing.
@@ -41,7 +46,7 @@ If a call has a `check`, the next delivery runs it, and repeats the call if it f
   2. Redrive the message, or retry the parked record.
 
 If the handler's code has no `check` for the call, or the `check` keeps failing,
-look up the call's ID in the service, and then run:
+look up the call in the service, and then run:
   inboxctl calls done ATTEMPT --result VALUE   if the service has acted (--result-json for an object)
   inboxctl calls not-done ATTEMPT...           if it certainly has not
 ";
@@ -88,7 +93,9 @@ fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) ->
     if answer.calls.is_empty() {
         return format!("No call{} has an unknown outcome.\n", of_consumer(consumer));
     }
-    let header = ["ATTEMPT", "CONSUMER", "NAME", "ID", "STARTED", "STATUS"];
+    let header = [
+        "ATTEMPT", "CONSUMER", "NAME", "ID", "MESSAGE", "STARTED", "STATUS",
+    ];
     let mut rows = vec![header.map(str::to_owned)];
     rows.extend(answer.calls.iter().map(|call| {
         let status = match &call.running_until {
@@ -100,6 +107,7 @@ fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) ->
             call.consumer.clone(),
             call.name.clone(),
             call.id.clone(),
+            call.message_id.as_deref().unwrap_or("-").to_owned(),
             format_time(&call.started_at),
             status,
         ]

@@ -1,5 +1,4 @@
-//! `inboxctl calls done` and `not-done`. Each attempt gets its own request, because the operate
-//! function resolves one call at a time.
+//! `inboxctl calls done`, `not-done` and `accept`.
 
 use crate::call::{Common, EXIT_FAILURE, Error};
 use crate::print::{self, escape_for_terminal};
@@ -48,13 +47,20 @@ pub(super) enum Resolution {
         #[arg(required = true, value_name = "ATTEMPT")]
         attempts: Vec<String>,
     },
+    /// Let retries use the result of a call whose request has changed, or that has written
+    Accept {
+        /// The attempts' UUIDs, from the message's failure reason or `inboxctl explain`
+        #[arg(required = true, value_name = "ATTEMPT")]
+        attempts: Vec<String>,
+    },
 }
 
 impl Resolution {
     /// Returns the trimmed arguments. A list that was saved on Windows has carriage returns, and may
     /// start with a byte order mark.
     fn items(&self) -> impl Iterator<Item = &str> {
-        let (Self::Done { attempts, .. } | Self::NotDone { attempts }) = self;
+        let (Self::Done { attempts, .. } | Self::NotDone { attempts } | Self::Accept { attempts }) =
+            self;
         attempts
             .iter()
             .map(|attempt| attempt.trim_start_matches('\u{feff}').trim())
@@ -75,7 +81,7 @@ impl Resolution {
                 result_json,
                 ..
             } => result.as_deref().or(result_json.as_deref()),
-            Self::NotDone { .. } => None,
+            Self::NotDone { .. } | Self::Accept { .. } => None,
         }
     }
 
@@ -120,6 +126,12 @@ impl Resolution {
                 "The next delivery makes the call without running its `check`, so if the service has \
                  already acted, it acts TWICE.",
             ),
+            Self::Accept { .. } => (
+                "accepted",
+                "The call is not repeated. The handler gets the earlier result, but stores its CURRENT \
+                 values, such as an amount that differs from what was charged. A write inside the call \
+                 or its `check` stays SKIPPED. Compare your data with the service's afterwards.",
+            ),
             Self::Done { replace: true, .. } => (
                 "done",
                 "The call is not repeated, and your result OVERWRITES any stored result.",
@@ -138,44 +150,47 @@ impl Resolution {
         }
     }
 
-    /// Sends `command` for each attempt, prints each failure, and returns the other attempts' calls.
+    fn of_attempt(&self, attempt: &str) -> CallResolution {
+        let attempt = attempt.to_owned();
+        match self {
+            Self::Done {
+                result_json,
+                replace,
+                ..
+            } => {
+                let result = self.result().unwrap_or_default().to_owned();
+                CallResolution::done(attempt, result, result_json.is_some(), *replace)
+            }
+            Self::NotDone { .. } => CallResolution::not_done(attempt),
+            Self::Accept { .. } => CallResolution::accept(attempt),
+        }
+    }
+
+    /// Sends all attempts in one request, prints each failure, and returns the other attempts' calls.
     async fn send(
         &self,
         common: &Common,
         mut command: CallsCommand,
         attempts: &[&str],
-    ) -> Vec<UnknownCall> {
-        let progress = Progress::new("reading the calls");
-        let mut calls = Vec::new();
-        let mut failures = Vec::new();
-        for (index, &attempt) in attempts.iter().enumerate() {
-            progress.set_message(format!("attempt {} of {}", index + 1, attempts.len()));
-            command.resolve = Some(match self {
-                Self::Done {
-                    result_json,
-                    replace,
-                    ..
-                } => {
-                    let result = self.result().unwrap_or_default().to_owned();
-                    CallResolution::done(
-                        attempt.to_owned(),
-                        result,
-                        result_json.is_some(),
-                        *replace,
-                    )
-                }
-                Self::NotDone { .. } => CallResolution::not_done(attempt.to_owned()),
-            });
-            match common.call(&command).await {
-                Ok(answer) => calls.extend(answer.calls.into_iter().next()),
-                Err(error) => failures.push(format!("{attempt}: {}", chain(&*error))),
-            }
+    ) -> Result<Vec<UnknownCall>, Error> {
+        let mut resolutions = attempts.iter().map(|attempt| self.of_attempt(attempt));
+        match attempts.len() {
+            1 => command.resolve = resolutions.next(),
+            _ => command.resolve_each = resolutions.collect(),
         }
+        let progress = Progress::new("waiting for the database");
+        let answer = common
+            .call(&command)
+            .await
+            .map_err(|error| match attempts {
+                [attempt] => format!("{attempt}: {}", chain(&*error)).into(),
+                _ => error,
+            })?;
         drop(progress);
-        for failure in failures {
-            eprintln!("error: {}", escape_for_terminal(&failure));
+        for error in answer.errors {
+            eprintln!("error: {}", escape_for_terminal(&error));
         }
-        calls
+        Ok(answer.calls)
     }
 }
 
@@ -189,14 +204,10 @@ pub(super) async fn run(
         clap::Error::raw(ErrorKind::ValueValidation, format!("{error}\n")).exit();
     }
     let attempts = resolution.attempts();
-    if attempts.len() > 1 {
-        // If the database is unreachable, fail once instead of waiting for every attempt.
-        common.call(&command).await?;
-    }
     // A dry run first finds the calls, so that the prompt can describe them.
     let mut preview = command.clone();
     preview.dry_run = true;
-    let mut calls = resolution.send(common, preview, &attempts).await;
+    let mut calls = resolution.send(common, preview, &attempts).await?;
     let (outcome, effect) = resolution.describe();
     if !command.dry_run && !calls.is_empty() {
         let list = format_calls(&calls, "will be", outcome);
@@ -205,7 +216,7 @@ pub(super) async fn run(
             return Ok(ExitCode::SUCCESS);
         }
         let confirmed: Vec<_> = calls.iter().map(|call| call.attempt.as_str()).collect();
-        calls = resolution.send(common, command.clone(), &confirmed).await;
+        calls = resolution.send(common, command.clone(), &confirmed).await?;
     }
     if calls.is_empty() {
         return Ok(EXIT_FAILURE.into());

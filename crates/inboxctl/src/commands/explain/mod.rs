@@ -15,7 +15,7 @@ use lambda_inbox_functions::parked::ParkedRecord;
 use std::cell::Cell;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "Shows when the message was processed, and by which delivery. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --queue, the command also searches the DLQ, even if there is no database to read. The JSON then has only `id` and `queue`, and the exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
+pub(crate) const HELP: &str = "Shows when the message was processed, by which delivery, and which calls it has made with `once`. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --queue, the command also searches the DLQ, even if there is no database to read. The JSON then has only `id` and `queue`, and the exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
 
 UUIDs are not case-sensitive, but any other ID must match exactly.
 

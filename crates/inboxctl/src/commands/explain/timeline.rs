@@ -7,7 +7,7 @@ use crate::dynamodb::EXACT_KEY_HINT;
 use crate::print::{escape_for_terminal, format_time, pluralize};
 use lambda_inbox_functions::explain::{Letter, Queues, Story};
 use lambda_inbox_functions::inspect::{
-    Explanation, FailedAttempt, OutboxMessageStatus, ProcessedKey,
+    Explanation, FailedAttempt, MessageCall, OutboxMessageStatus, ProcessedKey,
 };
 use lambda_inbox_functions::parked::ParkedRecord;
 use std::collections::BTreeSet;
@@ -19,15 +19,20 @@ pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb:
     let Explanation {
         keys,
         failures,
+        calls,
         outbox,
         ..
     } = &answer.database;
     let mut events: Vec<(&str, String)> = Vec::new();
+    let repeats = failures.chunk_by(|a, b| {
+        (&a.consumer, &a.transport_message_id, &a.error)
+            == (&b.consumer, &b.transport_message_id, &b.error)
+    });
     events.extend(
-        failures
-            .iter()
-            .map(|failure| (failure.failed_at.as_str(), describe_failure(failure))),
+        repeats.map(|failures| (failures[0].failed_at.as_str(), describe_failures(failures))),
     );
+    let calls = calls.iter().flatten();
+    events.extend(calls.map(|call| (call.started_at.as_str(), describe_call(call))));
     events.extend(
         keys.iter()
             .map(|key| (key.processed_at.as_str(), describe_key(key))),
@@ -82,7 +87,9 @@ fn describe_key(key: &ProcessedKey) -> String {
     text
 }
 
-fn describe_failure(failure: &FailedAttempt) -> String {
+/// Describes consecutive failures with the same error. The newest comes first.
+fn describe_failures(failures: &[FailedAttempt]) -> String {
+    let failure = &failures[0];
     let FailedAttempt {
         consumer,
         receive_count,
@@ -91,9 +98,30 @@ fn describe_failure(failure: &FailedAttempt) -> String {
     } = failure;
     let id = failure.transport_message_id.as_ref();
     let id = id.map(|id| format!(" (MessageId {id})"));
+    let times = match failures {
+        [_, .., first] => format!(
+            " {} times since {}, most recently",
+            failures.len(),
+            format_time(&first.failed_at)
+        ),
+        _ => String::new(),
+    };
     format!(
-        "{consumer} failed at receive {receive_count}: {error}{}",
+        "{consumer} failed{times} at receive {receive_count}: {error}{}",
         id.unwrap_or_default()
+    )
+}
+
+fn describe_call(call: &MessageCall) -> String {
+    let outcome = match call.outcome.as_str() {
+        "done" => "done",
+        "running" => "it may still be running",
+        _ => "its outcome is unknown",
+    };
+    let label = consumer_label(&call.consumer, &call.message_source);
+    format!(
+        "{label} made the call \"{}\" for \"{}\": {outcome} (attempt {})",
+        call.name, call.id, call.attempt
     )
 }
 
@@ -197,6 +225,9 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
             true => format!("{EXACT_KEY_HINT} Failed attempts are in the function's log."),
             false => EMPTY_LOG_HINT.to_owned(),
         });
+    }
+    if explanation.calls.is_none() {
+        lines.push("Calls of `once` are not shown: that needs the prune's database role, or an operate function of this release.".to_owned());
     }
     for (table, searched_back_to) in [
         ("keys", &explanation.keys_searched_back_to),

@@ -12,7 +12,8 @@
  * @typedef {{messages: Failed[], has_more: boolean, is_failure_log_used: boolean}} Failures
  * @typedef {{id: string, destination: string, status: string, published_at: string, due_at: string, done_at: string?, error: string?}} Fate
  * @typedef {{messages: Fate[], is_alone: boolean, is_cut: boolean}} Published
- * @typedef {{id: string, keys: Key[], failures: Try[], outbox: Fate?, is_failure_log_used: boolean,
+ * @typedef {{consumer: string, name: string, id: string, attempt: string, started_at: string, outcome: string}} Call
+ * @typedef {{id: string, keys: Key[], failures: Try[], calls: Call[]?, outbox: Fate?, is_failure_log_used: boolean,
  *   keys_searched_back_to: string?, failures_searched_back_to: string?}} Explanation
  * @typedef {{id: string, consumer: string, status: string, source: string, message_id: string?, key: string?, reason: string,
  *   failures: number, first_failed_at: string, last_failed_at: string, is_abandoned: boolean}} ParkedRecord

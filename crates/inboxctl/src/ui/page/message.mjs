@@ -71,7 +71,7 @@ async function answer(id, seconds, searchFurther) {
   const failing = [...new Set([...failed.flat(), ...refused].map((it) => it.consumer))];
   // If it has failed or was booked, we know whose message it is.
   const suspects = failing.length || found.keys.length ? failing : setup.with_queue;
-  const title = found.keys_searched_back_to ? 'Not found so far' : 'Not found';
+  const title = `${found.calls?.length ? 'Key not' : 'Not'} found${found.keys_searched_back_to ? ' so far' : ''}`;
   const notFound = !isKnown && verdict('unknown', [title], p(NOT_FOUND), examples(id));
   /** @param {string} consumer */
   const whereItIs = (consumer) =>
@@ -92,7 +92,8 @@ async function answer(id, seconds, searchFurther) {
     notFound,
     reached && card('unknown', row(`The search timed out after going back to ${when(reached)}.`, button('Search further back', searchFurther))),
     found.outbox?.done_at !== null && parked.records.length === 0 && suspects.map(whereItIs),
-    isKnown && card('', timeline(found, published, parked.records)),
+    (isKnown || Boolean(found.calls?.length)) && card('', timeline(found, published, parked.records)),
+    !found.calls && quiet("Calls of once are not shown: that needs the prune's database role, or an operate function of this release."),
     glance instanceof Error && problem('Parked records were not searched', glance),
     !found.is_failure_log_used && quiet(NO_LOG),
     !isKnown && setup.with_queue.length === 0 && quiet('The DLQ was not searched: start the page with --queue CONSUMER=QUEUE.'),

@@ -19,6 +19,9 @@ const STATUSES = {
   running: 'It is being retried.',
 };
 
+/** @type {Record<string, string>} */
+const CALL_OUTCOMES = { done: 'done', running: 'it may still be running', unknown: 'its outcome is unknown' };
+
 /** @param {ParkedRecord} record */
 export const recordFate = (record) => STATUSES[record.is_abandoned ? 'abandoned' : record.status];
 
@@ -63,7 +66,7 @@ function ofOutbox(fate) {
 }
 
 /** @param {Explanation} found @param {(Published | Error)[]} published For each key. @param {ParkedRecord[]} parked */
-export function timeline({ keys, failures, outbox }, published, parked) {
+export function timeline({ keys, failures, calls, outbox }, published, parked) {
   // The time in a key that comes from an outbox is rounded.
   const sent = keys.flatMap((key) => (key.sent_at && key.source !== 'outbox' ? [key.sent_at] : []));
   /** @type {Step[]} */
@@ -78,6 +81,10 @@ export function timeline({ keys, failures, outbox }, published, parked) {
     const isCopy = tries.find((first) => first.consumer === it.consumer)?.transport_message_id !== it.transport_message_id;
     const delivery = it.transport_message_id !== null && quiet(isCopy && 'after it was sent again, ', 'under the MessageId ', code(it.transport_message_id));
     steps.push([it.failed_at, 'bad', p(title(`Attempt ${it.receive_count} failed`), ` in ${it.consumer}: `, code(it.error)), delivery]);
+  }
+  for (const call of calls ?? []) {
+    const made = p(title('Made the call'), ' ', code(call.name), ` in ${call.consumer}: ${CALL_OUTCOMES[call.outcome]}`);
+    steps.push([call.started_at, call.outcome === 'done' ? 'good' : 'unknown', made, quiet('for ', code(call.id), ', attempt ', code(call.attempt))]);
   }
   for (const it of parked) {
     const what = it.failures ? `${counted(it.failures, 'attempt', 'attempts')} failed` : 'Waiting';

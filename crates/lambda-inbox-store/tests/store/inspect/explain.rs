@@ -124,3 +124,26 @@ async fn a_search_that_is_cut_off_says_how_far_back_it_looked() {
     assert!(found.keys.is_empty());
     assert!(found.keys_searched_back_to.is_some());
 }
+
+#[tokio::test]
+async fn a_message_id_finds_the_calls_of_its_own_key_only() {
+    let mut world = World::with_partitions().await;
+    world
+        .key("payments", "north/7", Some("m-1"), "3 minutes")
+        .await;
+    let begin = "SELECT lambda_inbox.begin_call('payments', 'charge', NULL, gen_random_uuid(), 0, NULL, NULL, NULL, $1, $2)";
+    for (source, id) in [("north", "7"), ("south", "7"), ("north", "8")] {
+        let query = sqlx::query(begin).bind(source).bind(id);
+        query.execute(&mut world.connection).await.unwrap();
+    }
+    for (id, expected) in [
+        ("m-1", &["key:north#7"][..]),
+        ("7", &["key:north#7", "key:south#7"]),
+        ("9", &[]),
+    ] {
+        let calls = ask(&mut world, id).await.calls.unwrap();
+        let mut ids: Vec<_> = calls.iter().map(|call| call.id.as_str()).collect();
+        ids.sort_unstable();
+        assert_eq!(ids, expected, "{id}");
+    }
+}
