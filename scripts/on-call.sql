@@ -53,17 +53,25 @@ WHERE NOT EXISTS (SELECT FROM lambda_inbox.inbox WHERE consumer = 'payments' AND
 SELECT message_id, processed_at FROM lambda_inbox.inbox WHERE consumer = 'payments' AND source = 'sqs';
 
 -- ## Record a call
--- Marks a call as done, by its consumer, name and ID, which `inboxctl calls not-done` prints. If the result isn't a string, write its
--- JSON, and replace 'text' with 'json'.
+-- Marks a call as done. If the result isn't a string, write its JSON, and replace 'text' with 'json'. The new record matches any request.
 -- This never overwrites a result. If the call is already done, use lambda_inbox.replace_result('ATTEMPT', 'THE_RESULT', true) instead,
 -- and add kind => 'json' for JSON.
+--
+-- If the handler passes no `id`, name the message's key. Its scope is in the column source of the consumer's other keys. The ID that
+-- `inboxctl calls not-done` prints has both parts, as in key:THE_SCOPE#order-7, where the scope has %23 for # and %25 for %.
+-- test: restore-record-default-call
+SELECT lambda_inbox.end_call('payments', 'charge', NULL, gen_random_uuid(), convert_to('THE_RESULT', 'UTF8'), 'text',
+  message_source => 'THE_SCOPE', message_id => 'order-7');
+
+-- If the handler passes an `id`, use this statement instead.
 -- test: restore-record-call
 SELECT lambda_inbox.end_call('payments', 'charge', 'order-7', gen_random_uuid(), convert_to('THE_RESULT', 'UTF8'), 'text');
 
 -- ## Delete a call
--- The next delivery makes the call again, so the service acts again.
+-- The next delivery makes the call again, so the service acts again. Take the call's name and ID from `inboxctl explain KEY`. Unless
+-- the handler passes an `id`, the ID looks like key:THE_SCOPE#order-7.
 -- test: reprocess-delete-call
-DELETE FROM lambda_inbox.inbox_call WHERE consumer = 'payments' AND name = 'charge' AND id = 'order-7';
+DELETE FROM lambda_inbox.inbox_call WHERE consumer = 'payments' AND name = 'charge' AND id = 'THE_CALL_ID';
 
 -- ## Forget a replaced function
 -- Clears the warning about a shared name after a function was replaced or renamed. It would otherwise continue for up to a week.
@@ -119,7 +127,8 @@ SELECT lambda_inbox.note_prune('receipts', NULL, pruned_until) FROM lambda_inbox
 -- Afterwards, resolve any unknown outcomes under both names.
 -- test: rename-copy-calls
 INSERT INTO lambda_inbox.inbox_call
-SELECT 'billing', name, id, gen_random_uuid(), started_at, check_after_seconds, result, used_at, result_kind, scope
+SELECT 'billing', name, id, gen_random_uuid(), started_at, check_after_seconds, result, used_at, result_kind, scope,
+  request_hash, message_source, message_id, has_written
 FROM lambda_inbox.inbox_call WHERE consumer = 'payments' ON CONFLICT DO NOTHING;
 
 -- ## Retire the old name
@@ -149,19 +158,23 @@ CREATE TEMPORARY TABLE copied (LIKE lambda_inbox.inbox);
 INSERT INTO lambda_inbox.inbox SELECT * FROM copied ON CONFLICT DO NOTHING;
 
 -- ## Copy the calls from another database
--- Run this line in the other database. The file contains the calls' results, so delete it afterwards.
+-- Run this line in the other database, whose schema may be older. The file contains the calls' results, so delete it afterwards.
 -- test: restore-export-calls
-\copy (SELECT * FROM lambda_inbox.inbox_call) TO 'calls.tsv'
+\copy (SELECT to_jsonb(c) FROM lambda_inbox.inbox_call c) TO 'calls.tsv'
 
--- Run the rest in the consumer's database. It keeps existing results, and completes the calls that were still running at the time of
--- the backup. If you have used `inboxctl calls done --replace` since then, repeat that.
+-- Run the rest in the consumer's database, after you have migrated it. It keeps existing results, and updates the calls that had none at
+-- the time of the backup. If you have used `inboxctl calls accept` or `done --replace` since then, repeat that.
 -- test: restore-load-calls
-CREATE TEMPORARY TABLE copied_calls (LIKE lambda_inbox.inbox_call);
+CREATE TEMPORARY TABLE copied_calls (call jsonb);
 \copy copied_calls FROM 'calls.tsv'
-INSERT INTO lambda_inbox.inbox_call SELECT * FROM copied_calls
-ON CONFLICT (id, name, consumer) DO UPDATE SET result = excluded.result, used_at = excluded.used_at,
-  result_kind = excluded.result_kind, scope = excluded.scope
-WHERE coalesce(inbox_call.result, '') = '' AND excluded.result IS NOT NULL;
+INSERT INTO lambda_inbox.inbox_call
+SELECT c.* FROM copied_calls, jsonb_populate_record(NULL::lambda_inbox.inbox_call, '{"has_written": false}' || call) c
+ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = excluded.attempt, started_at = excluded.started_at,
+  check_after_seconds = excluded.check_after_seconds, result = excluded.result, used_at = excluded.used_at,
+  result_kind = excluded.result_kind, scope = excluded.scope, request_hash = excluded.request_hash,
+  message_source = excluded.message_source, message_id = excluded.message_id, has_written = excluded.has_written
+WHERE coalesce(inbox_call.result, '') = '' AND excluded.result IS NOT NULL
+  OR inbox_call.result IS NULL AND excluded.started_at >= inbox_call.started_at;
 
 -- ## Restore the outbox salt
 -- Run the first line in the old database or a correct restore, and the second in the new one. A copy that will run alongside the
@@ -210,7 +223,7 @@ CREATE OR REPLACE FUNCTION pg_temp.matches(VARIADIC text[]) RETURNS boolean RETU
   SELECT FROM unnest(ARRAY['ada+shop@example.com', 'order-7']) AS word, array_to_string($1, ' ') AS stored
   WHERE stored || ' ' || pg_temp.unescaped(stored)
     ~* ('(?<![[:alnum:]][._+-]?)' || regexp_replace(word, '\W', '\\\&', 'g') || '(?![._-]?[[:alnum:]])'));
-SELECT * FROM lambda_inbox.inbox_call WHERE pg_temp.matches(id, result);
+SELECT * FROM lambda_inbox.inbox_call WHERE pg_temp.matches(id, result, message_source, message_id);
 SELECT * FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, error);
 SELECT * FROM lambda_inbox.outbox WHERE pg_temp.matches(group_id, body, attributes::text, error);
 SELECT id, consumer, key, content FROM lambda_inbox.inbox_parked, encode(record, 'escape') AS envelope, LATERAL (
@@ -222,8 +235,9 @@ WHERE pg_temp.matches(key, reason, envelope, content);
 -- Run this in the same session as the search, and repeat the UPDATE for each consumer and call name. The handler must be able to decode
 -- the placeholder, so an empty result would make a JSON call fail permanently.
 -- test: erase-delete
-UPDATE lambda_inbox.inbox_call SET result = '{"id": "erased", "reference": "erased", "status": "erased"}', result_kind = 'json'
-WHERE consumer = 'payments' AND name = 'charge' AND result IS NOT NULL AND pg_temp.matches(id, result);
+UPDATE lambda_inbox.inbox_call SET result = '{"id": "erased", "reference": "erased", "status": "erased"}', result_kind = 'json',
+  message_source = NULL, message_id = NULL
+WHERE consumer = 'payments' AND name = 'charge' AND result IS NOT NULL AND pg_temp.matches(id, result, message_source, message_id);
 DELETE FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, error);
 DELETE FROM lambda_inbox.outbox WHERE done_at IS NOT NULL AND pg_temp.matches(group_id, body, attributes::text, error);
 
@@ -243,9 +257,8 @@ DO $$ BEGIN
   DROP TABLE IF EXISTS inbox, inbox_by_time, inbox_call, inbox_failure, inbox_parked, inbox_reader, inbox_retention,
     inbox_two_phase, migration, outbox, outbox_salt;
   DROP SEQUENCE IF EXISTS inbox_flush, outbox_position;
-  DROP FUNCTION IF EXISTS accept_call, begin_call, calls_of_message,
-    check_consumer, check_prune, claim, claim_message, claim_set, commit_in_two_phases,
-    delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
+  DROP FUNCTION IF EXISTS accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set,
+    commit_in_two_phases, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
     has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
     limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of,
     next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, other_readers, outbox_backlog,

@@ -9,13 +9,30 @@ import uuid
 from unittest.mock import ANY
 
 import psycopg
-from support import Database, find_program
+from support import ROOT, Database, find_program
 from support.manual import marked
 
 
 def begin(database: Database, consumer: str, order_id: str) -> dict[str, str]:
     """Returns what `once` finds, and records an attempt if there is none."""
     return json.loads(database.one(f"SELECT lambda_inbox.begin_call('{consumer}', 'charge', '{order_id}', gen_random_uuid(), 0, NULL)"))
+
+
+def begin_request(database: Database, request_hash: str) -> str:
+    """Returns the state of the call that belongs to the message THE_SCOPE/order-7."""
+    arguments = f"NULL, gen_random_uuid(), 0, NULL, NULL, '{request_hash}', 'THE_SCOPE', 'order-7'"
+    return json.loads(database.one(f"SELECT lambda_inbox.begin_call('payments', 'charge', {arguments})"))["state"]
+
+
+def rows(database: Database, consumer: str = "payments") -> list[dict[str, object]]:
+    """Returns every column that a copy must keep."""
+    columns = "to_jsonb(c) - 'consumer' - 'attempt'"
+    return database.one(f"SELECT jsonb_agg({columns} ORDER BY id) FROM lambda_inbox.inbox_call c WHERE consumer = '{consumer}'")
+
+
+def load_version_32(database: Database) -> None:
+    dump = (ROOT / "crates/lambda-inbox/tests/formats/32.sql").read_text(encoding="utf-8")
+    database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {dump} RESET ALL")
 
 
 class Runbooks(unittest.TestCase):
@@ -66,6 +83,35 @@ class Runbooks(unittest.TestCase):
         self.copy_calls_to(restored)
         self.assertEqual([begin(restored, "payments", order)["result"] for order in ("paid", "lost")], ["ch-1", "ch-2"])
 
+    def test_a_rename_and_a_restore_keep_every_column(self) -> None:
+        restored = self.new_database()
+        begin_request(restored, "before the backup")
+        begin_request(self.database, "after the backup")
+        self.database.connection.execute(
+            "SELECT lambda_inbox.end_call('payments', 'charge', 'odd', gen_random_uuid(), %s, 'text', 'north', 'a', 'north', '7', true)",
+            ['\t"ü\\n\n'.encode()],
+        )
+        self.database.connection.execute("UPDATE lambda_inbox.inbox_call SET has_written = true")
+        self.copy_calls_to(restored)
+        self.assertEqual(rows(restored), rows(self.database))
+        self.database.connection.execute(marked("rename-copy-calls"))
+        self.assertEqual(rows(self.database, "billing"), rows(self.database))
+
+    def test_a_restore_copies_the_calls_of_schema_version_32(self) -> None:
+        restored = self.new_database()
+        load_version_32(self.database)
+        consumer = self.database.one("SELECT consumer FROM lambda_inbox.inbox_call")
+        self.copy_calls_to(restored)
+        added = {"request_hash": None, "message_source": None, "message_id": None, "has_written": False}
+        self.assertEqual(rows(restored, consumer), [row | added for row in rows(self.database, consumer)])
+
+    def test_a_call_with_the_default_id_is_recorded_and_deleted_by_hand(self) -> None:
+        self.database.connection.execute(marked("restore-record-default-call"))
+        self.assertEqual(begin_request(self.database, "any"), "done")
+        id = self.database.one("SELECT id FROM lambda_inbox.calls_of_message('order-7', 1)")
+        self.database.connection.execute(marked("reprocess-delete-call").replace("THE_CALL_ID", id))
+        self.assertEqual(begin_request(self.database, "any"), "call")
+
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
         self.database.connection.execute(marked("restore-record-call"))
         self.assertEqual(
@@ -80,7 +126,7 @@ class Runbooks(unittest.TestCase):
     def test_reprocessing_deletes_only_the_chosen_call(self) -> None:
         for consumer, name in ("payments", "charge"), ("payments", "mail"), ("billing", "charge"):
             self.database.one(f"SELECT lambda_inbox.end_call('{consumer}', '{name}', 'order-7', gen_random_uuid(), 'ok')")
-        deleted = self.database.connection.execute(marked("reprocess-delete-call"))
+        deleted = self.database.connection.execute(marked("reprocess-delete-call").replace("THE_CALL_ID", "order-7"))
         self.assertEqual(deleted.rowcount, 1)
         self.assertEqual(begin(self.database, "payments", "order-7")["state"], "call")
 

@@ -97,6 +97,15 @@ class Runbook(unittest.TestCase):
         )
         self.assertEqual(self.column("SELECT error FROM lambda_inbox.inbox_failure"), ["no bob@example.com"])
 
+    def test_erasing_finds_a_call_by_its_message_and_removes_that_key(self):
+        end_call = "SELECT lambda_inbox.end_call('payments', 'charge', %s, gen_random_uuid(), 'ch', message_source => %s, message_id => %s)"
+        for call in ("1", "user", "ada+shop@example.com"), ("2", "ada+shop@example.com", "5"), ("3", "user", "bob@example.com"):
+            self.owner.execute(end_call, call)
+        found, errors = self.psql(FIND + ERASE)
+        self.assertEqual((errors, found.count("ada+shop")), ([], 2))
+        self.assertEqual(self.psql(FIND), ("", []))
+        self.assertEqual(self.column("SELECT message_id FROM lambda_inbox.inbox_call WHERE result = 'ch'"), ["bob@example.com"])
+
     def test_the_search_matches_whole_identifiers_only(self):
         hers = ['{"order":"order-7"}', "to ada+shop@example.com.", r'"Dear\nada+shop@example.com"', "orders/order-7/items"]
         others = ["reorder-7", "pre-order-7", "order-7-2", "n.ada+shop@example.com", "ada+shop@example.com.au", "adaashop@example-com"]
