@@ -106,6 +106,9 @@ struct Options {
     /// In `calls`, the handlers have no check, so `inboxctl calls` resolves the unknown outcomes
     #[arg(long)]
     no_check: bool,
+    /// In `calls`, one of each queue's three functions runs the last release
+    #[arg(long)]
+    older_release: bool,
     /// How long the soak runs
     #[arg(long, default_value_t = 30, value_parser = value_parser!(u32).range(1..=1000))]
     minutes: u32,
@@ -186,8 +189,8 @@ async fn main() -> Result<()> {
         options.without.push(Fault::OlderRelease);
     }
     ensure!(
-        !options.no_check || options.form == Form::Calls,
-        "only `calls` has --no-check"
+        !(options.no_check || options.older_release) || options.form == Form::Calls,
+        "only `calls` has --no-check and --older-release"
     );
     let has_all = matches!(
         options.form,
@@ -284,6 +287,7 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
                 language: options.language,
                 messages: options.messages.unwrap_or(2000),
                 has_check: !options.no_check,
+                has_older_release: options.older_release,
                 plant: options.plant,
                 failovers: options.rounds.unwrap_or(0).try_into()?,
             };

@@ -31,6 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const FUNCTIONS_PER_SERVICE: usize = 3;
 /// One in this many invocations is killed.
 const KILL_ODDS: u32 = 10;
+/// The last release's functions write this name into the ledger.
+const OLDER_WRITER: &str = "older functions";
 
 pub(crate) struct Calls {
     pub(crate) seed: u64,
@@ -38,6 +40,8 @@ pub(crate) struct Calls {
     pub(crate) messages: u32,
     /// Whether the handlers pass a `check`. Without one, an operator resolves the unknown outcomes.
     pub(crate) has_check: bool,
+    /// Whether the first function of each service runs the last release, on this release's tables.
+    pub(crate) has_older_release: bool,
     pub(crate) failovers: u32,
     pub(crate) plant: Option<Plant>,
 }
@@ -49,6 +53,11 @@ impl Calls {
             self.messages,
             if self.has_check { "with" } else { "without" },
             self.failovers
+        );
+        let older = program::path(&self.language.program(program::OLDER_CALLS_CONSUMER))?;
+        ensure!(
+            !self.has_older_release || older.exists(),
+            "the older release is not built: run `git fetch --unshallow`"
         );
         let faults = Faults::new(self.seed, &self.faults());
         let (world, mut tasks) = World::start(faults, self.plant, self.language).await?;
@@ -81,6 +90,13 @@ impl Calls {
         let has_kept_logs = !findings.0.is_empty();
         if let Some(fault) = never_struck {
             findings.add(Rule::NeverStruck, name(fault));
+        }
+        if self.has_older_release {
+            let writers = sqlx::query_scalar("SELECT count(DISTINCT writer) FROM entry");
+            let writers: i64 = writers.fetch_one(&world.database).await?;
+            if writers < 2 {
+                findings.add(Rule::NeverStruck, "a commit by each of the two releases");
+            }
         }
         judge::judge(&world, &provider.books(), self.has_check, &mut findings).await?;
         if !has_kept_logs && !findings.0.is_empty() {
@@ -130,14 +146,18 @@ impl Calls {
         let port = listener.local_addr()?.port();
         let provider = Provider::new(world.clone());
         tasks.spawn(provider.clone().serve(listener));
-        let consumer = self.language.program(program::CALLS_CONSUMER);
         for service in self.services() {
-            let mut variables = program::of_consumer(world, service, "functions");
-            variables.push(("PROVIDER_PORT", port.to_string()));
-            variables.push(("CHECK_AFTER_SECONDS", CHECK_AFTER.as_secs().to_string()));
-            variables.extend(self.has_check.then(|| ("CHECK", "on".into())));
-            for _ in 0..FUNCTIONS_PER_SERVICE {
-                let mut function = Function::start(world, &consumer, variables.clone()).await?;
+            for index in 0..FUNCTIONS_PER_SERVICE {
+                let (consumer, writer) = match self.has_older_release && index == 0 {
+                    true => (program::OLDER_CALLS_CONSUMER, OLDER_WRITER),
+                    false => (program::CALLS_CONSUMER, "functions"),
+                };
+                let mut variables = program::of_consumer(world, service, writer);
+                variables.push(("PROVIDER_PORT", port.to_string()));
+                variables.push(("CHECK_AFTER_SECONDS", CHECK_AFTER.as_secs().to_string()));
+                variables.extend(self.has_check.then(|| ("CHECK", "on".into())));
+                let consumer = self.language.program(consumer);
+                let mut function = Function::start(world, &consumer, variables).await?;
                 function.odds = KILL_ODDS;
                 tasks.spawn(failover::consume(world.clone(), service, function));
             }

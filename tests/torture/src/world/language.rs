@@ -20,7 +20,7 @@ impl Language {
         }
     }
 
-    /// The packages have no program that polls, and we build only Rust's older release.
+    /// The packages have no program that polls, and the storm has only Rust's older release.
     pub(crate) fn can_have(self, fault: Fault) -> bool {
         self == Self::Rust || !matches!(fault, Fault::Sigterm | Fault::OlderRelease)
     }

@@ -13,6 +13,7 @@ pub(crate) const CALLS_CONSUMER: &str = "torture-calls-consumer";
 pub(crate) const REDIS_CONSUMER: &str = "torture-redis-consumer";
 pub(crate) const DYNAMODB_CONSUMER: &str = "torture-dynamodb-consumer";
 pub(crate) const OLDER_CONSUMER: &str = "torture-older-consumer";
+pub(crate) const OLDER_CALLS_CONSUMER: &str = "torture-older-calls-consumer";
 pub(crate) const OLDER_MIGRATE: &str = "torture-older-migrate";
 pub(crate) const INBOXCTL: &str = "inboxctl";
 pub(crate) const MIGRATE: &str = "lambda-inbox-migrate";
