@@ -9,7 +9,7 @@ import uuid
 from unittest.mock import ANY
 
 import psycopg
-from support import ROOT, Database, find_program
+from support import MIGRATION, ROOT, Database, find_program
 from support.manual import marked
 
 
@@ -104,6 +104,18 @@ class Runbooks(unittest.TestCase):
         self.copy_calls_to(restored)
         added = {"request_hash": None, "message_source": None, "message_id": None, "has_written": False}
         self.assertEqual(rows(restored, consumer), [row | added for row in rows(self.database, consumer)])
+
+    def test_a_subscriber_gets_the_columns_that_a_migration_adds(self) -> None:
+        columns = """SELECT array_agg(concat_ws(' ', column_name, data_type, collation_name, is_nullable, column_default)
+            ORDER BY ordinal_position) FROM information_schema.columns WHERE table_name = 'inbox_call'"""
+        subscriber = self.new_database()
+        load_version_32(subscriber)
+        psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
+        variables = os.environ | {"SUBSCRIBER_URL": subscriber.url, "PATH": f"{os.path.dirname(psql)}:{os.environ['PATH']}"}
+        subprocess.run(["bash", "-ec", marked("subscriber-call-columns")], env=variables, check=True, stdout=subprocess.DEVNULL)
+        self.assertEqual(subscriber.one(columns), self.database.one(columns))
+        subscriber.connection.execute(MIGRATION)
+        self.assertEqual(subscriber.one(columns), self.database.one(columns))
 
     def test_a_call_with_the_default_id_is_recorded_and_deleted_by_hand(self) -> None:
         self.database.connection.execute(marked("restore-record-default-call"))
