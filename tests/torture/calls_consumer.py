@@ -67,9 +67,9 @@ def call_once(name: str, message: InboxMessage, send: Any) -> Any:
     is_json = name != "charge"
     return inbox.once(
         name,
-        number,
+        {"number": number},
         lambda: send(f"make {name} {number} {since}", is_json),
-        json=is_json,
+        id=number,
         check=(lambda: send(f"find {name} {number}", is_json)) if HAS_CHECK else None,
         check_after_seconds=CHECK_AFTER_SECONDS,
     )

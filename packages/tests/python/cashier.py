@@ -18,7 +18,8 @@ def handler(message, tx):
             raise RuntimeError("the response was lost")
         return order["result"]
 
-    tx.execute("INSERT INTO charge VALUES (%s, %s)", [order["id"], inbox.once("charge", order["id"], charge)])
+    result = inbox.once("charge", {"id": order["id"]}, charge, id=order["id"])
+    tx.execute("INSERT INTO charge VALUES (%s, %s)", [order["id"], result])
 
 
 @inbox.handler
@@ -30,5 +31,5 @@ def reports(message, tx):
         print("calling the credit bureau")
         return ([order["result"]] if order["json"] else order["result"]) * order["times"]
 
-    report = inbox.once("report", order["id"], buy, json=order["json"])
+    report = inbox.once("report", {"id": order["id"]}, buy, id=order["id"], json=order["json"])
     tx.execute("INSERT INTO charge VALUES (%s, %s)", [order["id"], json.dumps(report)])

@@ -19,11 +19,10 @@ async def best_effort(context, instead=None):
 
 
 class Caught(Calling):
-    def test_not_done_and_an_invalid_id_can_be_caught(self):
+    def test_not_done_can_be_caught(self):
         async def work(context):
-            for id, error in ("2", NotDone()), (" ", OSError()), ("\0", OSError()):
-                with self.assertRaises(RuntimeError):
-                    await context.once(raising(error), id)
+            with self.assertRaises(RuntimeError):
+                await context.once(raising(NotDone()))
 
         self.for_each(BOTH_KINDS, lambda name: self.assert_ends(self.send(self.function(name, work)), "processed"))
 

@@ -111,7 +111,7 @@ class Clients(Calling):
     def test_a_handlers_threads_share_one_spare_connection(self):
         async def work(context):
             with ThreadPoolExecutor(4) as threads:
-                results.extend(threads.map(lambda id: context.inbox.once("charge", id, lambda: self.charge(id)), "1234"))
+                results.extend(threads.map(lambda id: context.inbox.once("charge", {}, lambda: self.charge(id), id=id), "1234"))
 
         def test(name):
             results.clear()
@@ -125,7 +125,7 @@ class Clients(Calling):
         inbox = create_inbox("payments", self.client("django").db)
         spares = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'SELECT \"lambda_inbox\".%_call(%'"
         self.sql(spares.replace("pid", "pg_terminate_backend(pid, 5000)", 1))
-        function = inbox.handler(lambda message, tx: inbox.once("charge", message.id, self.charge))
+        function = inbox.handler(lambda message, tx: inbox.once("charge", {}, self.charge, id=message.id))
 
         def invoke():
             with mock.patch("sys.stdout"):

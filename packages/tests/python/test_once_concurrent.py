@@ -138,7 +138,7 @@ class Concurrent(Calling):
         async def work(context):
             async def log_in():
                 await until_a_failure_waits()
-                return await context.inbox.once("log in", "token", partial(self.charge, "token"))
+                return await context.inbox.once("log in", {}, partial(self.charge, "token"), id="token")
 
             async def pay():
                 has_started.set()

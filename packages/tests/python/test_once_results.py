@@ -4,17 +4,17 @@ import io
 import json
 import logging
 import re
-from collections import namedtuple
+from collections import OrderedDict, namedtuple
 from contextlib import suppress
 from decimal import Decimal
-from functools import partial
+from enum import Enum
 from urllib.response import addinfourl
 from uuid import UUID
 
 from python.calling import BOTH_KINDS, Calling, pay, raising
 from support import record
 
-from lambda_inbox import JsonPointer, NotDone, create_inbox  # isort: skip
+from lambda_inbox import JsonPointer, NotDone  # isort: skip
 
 LIMIT = 256 * 1024
 never = raising(AssertionError("the call was repeated"))
@@ -24,21 +24,16 @@ def returning(value):
     return lambda: value
 
 
-async def use_result(use, context):
-    use(await context.once(never))
-
-
-def catch_error(result):
-    with suppress(Exception):
-        str(result)
+class Tier(str, Enum):
+    GOLD = "secret"
 
 
 class Results(Calling):
-    def assert_both_runs_get(self, cases, **options):
+    def assert_both_runs_get(self, values, **options):
         def test(name):
-            for id, (returned, expected) in enumerate(cases):
+            for id, returned in enumerate(values):
                 first, second = (self.run_call(name, id, call, **options) for call in (returning(returned), never))
-                self.assertEqual(repr(first.values + second.values), repr([expected] * 2))
+                self.assertEqual(repr(first.values + second.values), repr([returned] * 2))
                 self.assertEqual([seen.log.count("a call was skipped, and its stored result was used") for seen in (first, second)], [0, 1])
                 self.assertEqual(first.warnings, [])
                 self.assertNotIn("secret", first.log + second.log)
@@ -47,26 +42,65 @@ class Results(Calling):
 
     def test_every_run_gets_the_text_or_json_value_that_the_call_returned(self):
         values = ["x" * 513, "ü" * (LIMIT // 2), "", "12", "null", "\0\ud800", 0, 2**64, False, None, {"lines": [0.1, None]}]
-        self.assert_both_runs_get([*zip(values, values), (UUID(int=7), str(UUID(int=7))), ((1, "a"), [1, "a"])])
+        self.assert_both_runs_get(values)
+        self.assert_both_runs_get(values, json=True)
 
-    def test_a_result_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_fails_only_if_it_uses_it(self):
+    def test_a_result_that_would_change_fails_every_run_until_the_handler_declines_it(self):
+        circular = []
+        circular.append(circular)
+        cases = [
+            ("secret" * LIMIT, "it is larger than 256 KiB"),
+            ({"seats": {1: "secret"}}, "result.seats .*key of type int"),
+            ({Tier.GOLD: 1}, "result .*key of type Tier"),
+            ([1, namedtuple("Fee", "cents")("secret")], r"result\[1\] .*Fee"),
+            ({"tax": {"rate": Decimal(1)}}, "result.tax.rate .*Decimal"),
+            ({"score": float("nan")}, "result.score .*not finite"),
+            (circular, "result is circular"),
+            *(
+                (value, f"result is not plain JSON .{type(value).__name__}")
+                for value in (Tier.GOLD, UUID(int=7), (1,), OrderedDict(), object())
+            ),
+        ]
+
+        async def catches(context):
+            with suppress(Exception):
+                await context.once(returning(cases[context.id][0]))
+
         def test(name):
-            for id, value in enumerate(["x" * (LIMIT + 1), {1: 2}, [namedtuple("Fee", "cents")(5)], Decimal(1), object()]):
-                first = self.run_call(name, id, returning(value))
-                self.assertIs(first.values[0], value)
-                self.assertEqual(["was not stored" in warning for warning in first.warnings], [True])
-                self.assert_ends(self.run_call(name, id, never), "processed")
-                self.assertEqual(self.run_call(name, id, never, check=returning("found")).values, ["found"])
-            for use in str, bool, list, lambda it: it["id"], lambda it: it.id, lambda it: it == "a":
-                self.assert_ends(self.send(self.function(name, partial(use_result, use)), 0), "poison", "is missing.*inboxctl calls done")
-            self.assert_ends(self.send(self.function(name, partial(use_result, catch_error)), 0), "failed", "continued without.*is missing")
+            function = self.function(name, catches)
+            for id, (_, problem) in enumerate(cases):
+                first = self.send(function, id)
+                self.assert_ends(first, "poison", f"{problem}.*result=False")
+                self.assertNotIn("secret", first.log)
+                self.assert_ends(self.run_call(name, id, never), "poison", "is missing.*result=False.*inboxctl calls done")
+                self.assertEqual(self.run_call(name, id, never, result=False).values, [None])
 
         self.for_each(BOTH_KINDS, test)
 
-    def test_a_handler_may_return_a_result_that_is_missing(self):
+    def test_a_check_or_an_operator_can_supply_a_missing_result(self):
         self.run_call("connect", 1, object)
-        inbox = create_inbox("payments", self.client("connect").db)
-        self.assert_ends(self.send(inbox.handler(lambda message, tx: inbox.once("charge", 1, never))), "processed")
+        self.assertEqual(self.run_call("connect", 1, never, check=returning({"id": 3})).values, [{"id": 3}])
+        attempt = re.search(r"inboxctl calls done (\S+) --replace", self.run_call("connect", 1, never).reason)[1]
+        self.sql(f"SELECT lambda_inbox.replace_result('{attempt}', '[7]', kind => 'json')")
+        self.assertEqual(self.run_call("connect", 1, never).values, [[7]])
+
+    def test_a_declined_result_is_neither_stored_nor_returned(self):
+        def test(name):
+            self.run_call(name, "stored", self.charge)
+            self.run_call(name, "checked", raising(TimeoutError()))
+            for empty in None, set(), iter([1]), addinfourl(io.BytesIO(), {}, "", 404):
+                self.assert_ends(self.run_call(name, "checked", never, check=returning(empty), result=False), "failed", "raise NotDone")
+            for id, call in ("new", returning("secret")), ("new", never), ("stored", never), ("checked", never):
+                seen = self.run_call(name, id, call, check=object, result=False)
+                self.assertEqual((seen.values, seen.warnings), ([None], []))
+            self.assertEqual(self.stored(), {"new": "", "stored": "ch-1", "checked": ""})
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_an_object_from_a_check_leaves_the_outcome_unknown(self):
+        self.run_call("connect", 1, raising(TimeoutError()))
+        self.assert_ends(self.run_call("connect", 1, never, check=returning({"page": object()})), "poison", "check.*result.page")
+        self.assertEqual(self.stored(), {"1": None})
 
     def test_the_option_json_decides_only_how_a_result_without_a_kind_is_read(self):
         self.sql("SELECT lambda_inbox.end_call('payments', 'charge', 'old', gen_random_uuid(), '12')")
@@ -95,34 +129,15 @@ class Results(Calling):
 
     def test_any_clients_response_needs_a_2xx_status(self):
         for id, (status, outcome) in enumerate([(204, "processed"), (402, "failed")]):
-            self.assert_ends(self.run_call("connect", id, returning(addinfourl(io.BytesIO(), {}, "", status))), outcome)
-
-    def test_with_json_every_run_gets_the_same_decoded_copy(self):
-        values = [{"lines": ["secret€" * 9000, None, 0.1]}, "", "12", 2**64, False, None, [], "\0\ud800"]
-        self.assert_both_runs_get([*zip(values, values), ({1: (2,)}, {"1": [2]})], json=True)
-
-    def test_a_json_result_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_names_the_repair(self):
-        def test(name):
-            for id, value in enumerate([["secret" * LIMIT], {"secret": Decimal(1)}, [float("nan")], object()]):
-                first = self.run_call(name, id, returning(value), json=True)
-                self.assertIs(first.values[0], value)
-                self.assertEqual(["was not stored" in warning for warning in first.warnings], [True])
-                second = self.run_call(name, id, never, json=True)
-                self.assert_ends(second, "poison")
-                self.assertNotIn("secret", first.log + second.log)
-                attempt = re.search(r"inboxctl calls done (\S+) --replace", second.reason)[1]
-                self.sql(f"SELECT lambda_inbox.replace_result('{attempt}', '[7]')")
-                self.assertEqual(self.run_call(name, id, never, json=True).values, [[7]])
-
-        self.for_each(BOTH_KINDS, test)
+            self.assert_ends(self.run_call("connect", id, returning(addinfourl(io.BytesIO(), {}, "", status)), result=False), outcome)
 
     def test_a_check_returns_the_calls_type_and_an_empty_search_does_not_count_as_done(self):
-        for id, is_json, found, expected in (1, True, {"id": 4}, {"id": 4}), (2, False, 4, 4):
+        for id, found in enumerate([{"id": 4}, 4]):
             self.run_call("connect", id, raising(TimeoutError()))
-            for empty in None, False, [], {}, (), iter([]) if is_json else 0:
-                self.assert_ends(self.run_call("connect", id, never, check=returning(empty), json=is_json), "failed", "raise NotDone")
+            for empty in None, False, [], {}, (), iter([]), 0:
+                self.assert_ends(self.run_call("connect", id, never, check=returning(empty)), "failed", "raise NotDone")
             for check in returning(found), never:
-                self.assertEqual(self.run_call("connect", id, never, check=check, json=is_json).values, [expected])
+                self.assertEqual(self.run_call("connect", id, never, check=check).values, [found])
 
     def test_one_warning_says_that_an_outcome_has_become_unknown(self):
         def test(name):
@@ -135,11 +150,11 @@ class Results(Calling):
 
     def test_a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_again(self):
         def test(name):
-            label = ("x" * LIMIT,)
-            self.run_call(name, 1, returning(label), check=never, json=True)
+            label = ["x" * LIMIT]
+            self.run_call(name, 1, returning(label), check=never)
             for check, reason in (raising(NotDone()), "with under 128 KiB"), (raising(OSError("503")), "503"), (list, "raise NotDone"):
-                self.assert_ends(self.run_call(name, 1, never, check=check, json=True), "failed", reason)
-            self.assertTrue(self.run_call(name, 1, never, check=returning(label), json=True).values == [list(label)])
+                self.assert_ends(self.run_call(name, 1, never, check=check), "failed", reason)
+            self.assert_ends(self.run_call(name, 1, never, check=returning(label)), "poison", "larger than 256 KiB")
             self.assertEqual(self.stored(), {"1": ""})
 
         self.for_each(BOTH_KINDS, test)

@@ -42,13 +42,13 @@ def hang():
 
 async def to_thread(message, tx):
     is_submitted.set()
-    await inbox.once("charge", 1, lambda: asyncio.to_thread(hang))
+    await inbox.once("charge", {}, lambda: asyncio.to_thread(hang), id=1)
 
 def call_in_thread(message, tx):
-    inbox.once("charge", 1, lambda: wait_for(threads.submit(hang)))
+    inbox.once("charge", {}, lambda: wait_for(threads.submit(hang)), id=1)
 
 def once_in_thread(message, tx):
-    wait_for(threads.submit(inbox.once, "charge", 1, hang))
+    wait_for(threads.submit(inbox.once, "charge", {}, hang, id=1))
 
 with still_clock.invocation({"seconds": 30, "still_clock": True}) as context:
     print("responded", inbox.handler(globals()[sys.argv[1]])({"Records": [{"messageId": "1", "body": "1"}]}, context), flush=True)

@@ -31,7 +31,7 @@ SETTINGS = {
 }
 FIELDS = {
     "key", "poison", "ignored", "group", "id", "body", "attributes", "sent_at", "json", "idempotency_key", "fingerprint", "row_id", "parked",
-    "reason", "kafka_key", "schemas",
+    "reason", "kafka_key", "schemas", "detects_resends",
 }
 
 
@@ -71,6 +71,7 @@ def observe(message):
         "sent_at": int(sent_at) if sent_at.isdecimal() else None,
         "kafka_key": base64.b64decode(system["KafkaKey"]).hex() if "KafkaKey" in system else None,
         "schemas": [system.get(name) for name in ("KeySchemaId", "KeyDataFormat", "ValueSchemaId", "ValueDataFormat")],
+        "detects_resends": key.detects_resends,
         "idempotency_key": idempotency_key("payments", key),
     }
 

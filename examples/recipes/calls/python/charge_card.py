@@ -1,5 +1,3 @@
-import json
-
 from lambda_inbox import InboxMessage, NotDone, create_inbox
 from lambda_inbox.connect import connect
 from provider import post, search
@@ -20,13 +18,13 @@ class Charge(BaseModel):
     status: str
 
 
-inbox = create_inbox("payments", connect, schema=Payment)
+inbox = create_inbox("payments", connect, schema=Payment, key="/attempt_id")
 
 
 @inbox.handler
 def handler(message: InboxMessage[Payment], tx: Connection) -> None:
     payment = message.body
-    request = json.dumps({"reference": payment.attempt_id, "card": payment.card, "amount": payment.amount})
+    request = {"reference": payment.attempt_id, "card": payment.card, "amount": payment.amount}
 
     def call() -> dict[str, str]:
         return Charge(**post("/charges", request, accepted=(402,))).model_dump(mode="json")
@@ -37,6 +35,5 @@ def handler(message: InboxMessage[Payment], tx: Connection) -> None:
                 return found.model_dump(mode="json")
         raise NotDone("no charge found")
 
-    charge = inbox.once("charge", payment.attempt_id, call, check=check)
-    row = [payment.attempt_id, payment.order_id, charge["id"], charge["status"]]
-    tx.execute("INSERT INTO charge VALUES (%s, %s, %s, %s) ON CONFLICT DO NOTHING", row)
+    charge = inbox.once("charge", request, call, check=check)
+    tx.execute("INSERT INTO charge VALUES (%s, %s, %s, %s)", [payment.attempt_id, payment.order_id, charge["id"], charge["status"]])

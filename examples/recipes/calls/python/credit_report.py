@@ -1,5 +1,3 @@
-import json
-
 from lambda_inbox import InboxMessage, create_inbox
 from lambda_inbox.connect import connect
 from provider import post
@@ -12,12 +10,12 @@ class Loan(BaseModel):
     company: str
 
 
-inbox = create_inbox("loans", connect, schema=Loan)
+inbox = create_inbox("loans", connect, schema=Loan, key="/id")
 
 
 @inbox.handler
 def handler(message: InboxMessage[Loan], tx: Connection) -> None:
     loan = message.body
-    request = json.dumps({"reference": loan.id, "company": loan.company})
-    report = inbox.once("report", loan.id, lambda: post("/reports", request))
-    tx.execute("INSERT INTO credit_report VALUES (%s, %s) ON CONFLICT DO NOTHING", [loan.id, report["score"]])
+    request = {"reference": loan.id, "company": loan.company}
+    report = inbox.once("report", request, lambda: post("/reports", request))
+    tx.execute("INSERT INTO credit_report VALUES (%s, %s)", [loan.id, report["score"]])

@@ -20,10 +20,10 @@ client = httpx.Client(
 )
 
 
-def post(path: str, body: str, accepted: tuple[int, ...] = ()) -> Any:
+def post(path: str, request: object, accepted: tuple[int, ...] = ()) -> Any:
     """Returns the JSON body if the status is 2xx or in `accepted`."""
     try:
-        response = client.post(path, content=body, headers={"Content-Type": "application/json"})
+        response = client.post(path, json=request)
     except (httpx.ConnectError, httpx.ConnectTimeout) as error:
         raise NotDone("cannot connect") from error
     except httpx.LocalProtocolError:

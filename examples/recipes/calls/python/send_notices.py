@@ -1,5 +1,4 @@
 import asyncio
-import json
 
 from lambda_inbox import InboxMessage, create_inbox
 from lambda_inbox.connect import connect_async
@@ -14,7 +13,7 @@ class Notice(BaseModel):
     user_ids: set[str]
 
 
-inbox = create_inbox("notices", connect_async, schema=Notice)
+inbox = create_inbox("notices", connect_async, schema=Notice, key="/id")
 
 
 @inbox.handler
@@ -25,15 +24,11 @@ async def handler(message: InboxMessage[Notice], tx: AsyncConnection) -> None:
 
     async def notify(user_id: str) -> None:
         reference = f"{notice.id}/{user_id}"
-        request = json.dumps({"reference": reference, "to": user_id, "text": notice.text})
-
-        async def call() -> None:
-            await asyncio.to_thread(post, "/notices", request)
-
+        request = {"reference": reference, "to": user_id, "text": notice.text}
         async with limit:
-            await inbox.once("notice", reference, call)
+            await inbox.once("notice", request, lambda: asyncio.to_thread(post, "/notices", request), id=reference, result=False)
 
     for result in await asyncio.gather(*map(notify, notice.user_ids), return_exceptions=True):
         if isinstance(result, BaseException):
             raise result
-    await tx.execute("INSERT INTO sent_notice VALUES (%s) ON CONFLICT DO NOTHING", [notice.id])
+    await tx.execute("INSERT INTO sent_notice VALUES (%s)", [notice.id])

@@ -1,4 +1,5 @@
 import os
+from typing import Any
 
 import boto3
 from botocore.config import Config
@@ -17,20 +18,21 @@ class User(BaseModel):
     email: str
 
 
-inbox = create_inbox("emails", connect, schema=User)
+inbox = create_inbox("emails", connect, schema=User, key="/id")
 ses = boto3.client("sesv2", config=Config(retries={"total_max_attempts": 1}, connect_timeout=2, read_timeout=5))
 
 
 @inbox.handler
 def handler(message: InboxMessage[User], tx: Connection) -> None:
     user = message.body
-    email_id = inbox.once("welcome", user.id, lambda: send(user))
-    tx.execute("INSERT INTO welcome_email VALUES (%s, %s) ON CONFLICT DO NOTHING", [user.id, email_id])
+    email = {"FromEmailAddress": SENDER, "Destination": {"ToAddresses": [user.email]}, "Content": CONTENT}
+    email_id = inbox.once("welcome", email, lambda: send(email))
+    tx.execute("INSERT INTO welcome_email VALUES (%s, %s)", [user.id, email_id])
 
 
-def send(user: User) -> str:
+def send(email: dict[str, Any]) -> str:
     try:
-        sent = ses.send_email(FromEmailAddress=SENDER, Destination={"ToAddresses": [user.email]}, Content=CONTENT)
+        sent = ses.send_email(**email)
     except (ConnectTimeoutError, EndpointConnectionError, ParamValidationError) as error:
         raise NotDone("the request was not sent") from error
     except ClientError as error:

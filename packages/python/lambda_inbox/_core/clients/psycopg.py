@@ -17,6 +17,7 @@ from ..ground.driver import PSYCOPG_ACTIVE, _first, _value, close_now, is_a, shu
 from ..ground.errors import Unusable
 from ..ground.statement import text_of
 from .base import CLOSE, TRIES_MAX, Client, GiveBack, Link, PlainLink, replaced
+from .call_writes import note_query
 from .lent import LentConnection
 from .loan import Loan
 from .standby import on_psycopg
@@ -95,9 +96,13 @@ class PsycopgLink(PlainLink):
         def wait(gen: Any, *arguments: Any, **options: Any) -> Any:
             """Each query passes here, while it has the connection's lock. `gen` will send it, whatever the class of its cursor."""
             loan.current().check()
-            if isgenerator(gen) and "query" in (given := getgeneratorlocals(gen)):
+            given = getgeneratorlocals(gen) if isgenerator(gen) else {}
+            # A COPY calls its query `statement`.
+            if (query := given.get("query", given.get("statement"))) is not None:
                 # The cursor may have adapters of its own for the literals in composed SQL.
-                loan.current().session_use.see(text_of(given["query"], given.get("self", connection)))
+                sql = text_of(query, given.get("self", connection))
+                loan.current().session_use.see(sql)
+                note_query(loan.driver, sql)
             return kind.wait(connection, gen, *arguments, **options)
 
         def cursor(*arguments: Any, **options: Any) -> Any:

@@ -14,6 +14,7 @@ from ..ground.driver import _first, _value, shut_socket
 from ..ground.errors import Unconfirmed
 from ..ground.statement import sql_of_call
 from .base import Client, GiveBack, Link, PlainLink
+from .call_writes import note_query
 from .lent import LentConnection
 from .loan import Loan
 
@@ -164,7 +165,9 @@ def _fenced(kind: Any) -> Any:
             lock, loan, connection = cursor._inbox
             with lock:
                 loan.current().check()
-                loan.current().session_use.see(sql_of_call(connection, name, arguments, options))
+                sql = sql_of_call(connection, name, arguments, options)
+                loan.current().session_use.see(sql)
+                note_query(loan.driver, sql)
                 return getattr(kind, name)(cursor, *arguments, **options)
 
         return query

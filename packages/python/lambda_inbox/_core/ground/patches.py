@@ -1,5 +1,6 @@
 """Installs every change to Python or to the user's clients that outlasts a message. The patches follow a handler into its threads, find
-unawaited tasks, unflushed changes and writes outside of `tx`, and implement `join`. Calls outside of a handler pass through unchanged.
+unawaited tasks, unflushed changes, and writes outside of `tx` or inside a call of `once`, and implement `join`. Calls outside of a handler
+pass through unchanged.
 
 A `Wrap` takes the original function and returns its replacement. The replacements live with the code that needs them."""
 
@@ -67,6 +68,15 @@ def patch_sessions(after_transaction_create: Callable[..., None], after_attach: 
     listen(session_class, "after_transaction_create", after_transaction_create)
     listen(session_class, "after_attach", after_attach)
     _wrap(session_class, "close", close)
+
+
+def patch_session_changes(transient_to_pending: Callable[..., None], change: Wrap, delete: Wrap, flush: Wrap) -> None:
+    """SQLAlchemy has no event for a change to any attribute, or for the moment at which an object is marked as deleted."""
+    orm = sys.modules["sqlalchemy.orm"]
+    sys.modules["sqlalchemy.event"].listen(orm.Session, "transient_to_pending", transient_to_pending)
+    _wrap(orm.InstanceState, "_modified_event", change)
+    _wrap(orm.Session, "delete", delete)
+    _wrap(orm.Session, "flush", flush)
 
 
 def patch_django_connections(connection_created: Any, execute_wrapper: Callable[..., Any]) -> None:

@@ -22,6 +22,7 @@ from .references import reaches
 WAIT = 0.5
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
+_calls: ContextVar[tuple[Any, ...]] = ContextVar("calls")
 
 
 class Scope:
@@ -102,9 +103,23 @@ def within(scope: Scope | None) -> Iterator[None]:
         _current.reset(token)
 
 
+def current_calls() -> tuple[Any, ...]:
+    """The calls of `once` that have led to the caller, outermost first."""
+    return _calls.get(getattr(threading.current_thread(), "_inbox_calls", ()))
+
+
+@contextmanager
+def within_calls(calls: tuple[Any, ...]) -> Iterator[None]:
+    token = _calls.set(calls)
+    try:
+        yield
+    finally:
+        _calls.reset(token)
+
+
 def _members_of(thread: threading.Thread) -> list[Any]:
-    """Our own attribute would lead to the transaction from every thread."""
-    return [value for name, value in vars(thread).copy().items() if name != "_inbox_scope"]
+    """Our own attributes would lead to the transaction from every thread."""
+    return [value for name, value in vars(thread).copy().items() if not name.startswith("_inbox_")]
 
 
 def _runs(work: Any) -> bool:
@@ -123,6 +138,7 @@ def _wrap_start(usual_start: Any) -> Any:
         if scope := current_scope():
             scope.note_thread(thread)
             thread._inbox_scope = scope
+            thread._inbox_calls = current_calls()
         usual_start(thread, *arguments, **options)
 
     return start
@@ -135,7 +151,7 @@ def _wrap_submit(usual_submit: Any) -> Any:
             return usual_submit(executor, job, *arguments, **options)
         # The executor may start a thread now, which will serve others too.
         with within(None):
-            future = usual_submit(executor, within(scope)(job), *arguments, **options)
+            future = usual_submit(executor, within(scope)(within_calls(current_calls())(job)), *arguments, **options)
         scope.note_job(future, [job, *arguments, *options.values()])
         return future
 

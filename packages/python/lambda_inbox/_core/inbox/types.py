@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, TypeVar, Union
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from ..record.reading import Envelope
 
 Tx = TypeVar("Tx")
+
+# A TypedDict is a Mapping, but not a dict.
+CallRequest = Union[Mapping[str, object], list[Any]]
 
 
 class Adapter(Protocol[Tx]):
@@ -91,6 +94,13 @@ class PublishOptions(TypedDict, total=False):
     maximum_message_size: int | None
     fresh_id: bool
     caused_by: InboxMessage[Any] | None
+
+
+class CallOptions(TypedDict, total=False):
+    id: str | int | UUID
+    check_after_seconds: float
+    json: bool
+    shared: bool
 
 
 class InboxFunction(Protocol):

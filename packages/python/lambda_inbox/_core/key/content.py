@@ -23,4 +23,5 @@ def by_content(subject: Subject) -> Found | None:
     if not id:
         parts += [part for header in sorted(item.headers.items()) if not header[0].startswith(OF_THE_BROKER) for part in header]
     encoded = ((part or "").encode() for part in parts)
-    return Found(item.source, hashlib.sha256(b"".join(b"%d:%b" % (len(part), part) for part in encoded)).hexdigest())
+    digest = hashlib.sha256(b"".join(b"%d:%b" % (len(part), part) for part in encoded)).hexdigest()
+    return Found(item.source, digest, detects_resends=item.source.startswith("rabbitmq"))

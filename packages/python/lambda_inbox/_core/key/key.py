@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -44,6 +44,8 @@ class Key:
     is_weak: bool = False
     # A warning about the producer's ids, for the log.
     advice: str = ""
+    # Whether a producer's resend has the same key, unlike an id that AWS or a broker assigns.
+    detects_resends: bool = field(default=False, compare=False, repr=False)
 
 
 class Found(NamedTuple):
@@ -58,6 +60,7 @@ class Found(NamedTuple):
     advice: str = ""
     # The source, if the user's key has read it from the message, so that it may be a tenant.
     scope_from_message: str | None = None
+    detects_resends: bool = False
 
 
 class Subject(NamedTuple):
@@ -103,7 +106,7 @@ def key_of(found: Found, subject: Subject) -> Key:
         found = next((it for it in given if not it.problem and not is_nil(it.id)), given[-1])
     if found.problem:
         raise ValueError(found.problem)
-    return Key(found.source, stored_id(found.id), found.sent_at, is_weak, advice)
+    return Key(found.source, stored_id(found.id), found.sent_at, is_weak, advice, found.detects_resends)
 
 
 def given_ids(subject: Subject) -> list[Found]:
@@ -188,14 +191,17 @@ def by_attribute(subject: Subject, name: str) -> Found:
     if _get(attribute, "stringValue") is None and binary and len(binary) == 16:
         id = _as_uuid(binary.hex())
     problem = "" if id else f'its attribute "{name}" is not there, or is neither a string nor a UUID; the producer must set it'
-    return Found(name, id, problem=problem, field=name)
+    return Found(name, id, problem=problem, field=name, detects_resends=True)
 
 
 def by_message_id(subject: Subject) -> Found:
     record, item = subject.raw, subject.item
     id = item.id or "" if item else _field(record, "messageId")
     problem = "" if id else NO_ID
-    return Found(item.source if item else "sqs", id, system_attribute(record, "SentTimestamp"), problem)
+    source = item.source if item else "sqs"
+    # The producer chooses RabbitMQ's id, and nobody can resend a change in DynamoDB.
+    detects_resends = source.startswith(("rabbitmq", "dynamodb:"))
+    return Found(source, id, system_attribute(record, "SentTimestamp"), problem, detects_resends=detects_resends)
 
 
 def _by_outbox(subject: Subject) -> Found | None:
@@ -204,7 +210,7 @@ def _by_outbox(subject: Subject) -> Found | None:
             return None
         id = subject.sns.attributes["inbox-id"].value
     if re.fullmatch(OUTBOX_ID, id.strip(WHITE_SPACE)):
-        return Found("outbox", id)
+        return Found("outbox", id, detects_resends=True)
     return Found("outbox", id, problem='its attribute "inbox-id" is not a valid outbox id (a version 7 UUID)')
 
 

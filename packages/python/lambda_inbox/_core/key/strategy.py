@@ -48,7 +48,7 @@ class JsonPointer:
                 raise ValueError("the body is not JSON, or it is nested too deeply") from None
             if not fits(source := scope_in(tree) if scope_in else scope):
                 raise ValueError(f'its body field "{self.scope_at}" {PART_RULE}')
-            return Found(source, id_in(tree), field=self.pointer, scope_from_message=source if scope_in else None)
+            return Found(source, id_in(tree), field=self.pointer, scope_from_message=source if scope_in else None, detects_resends=True)
 
         return find
 
@@ -195,7 +195,7 @@ class Custom:
             if not isinstance(id, (str, int, uuid.UUID)) or isinstance(id, bool):
                 what = "nothing" if id is None else f"a value of type {type(id).__name__}"
                 raise ValueError(f"the key function returned {what}; return a string or an integer")  # noqa: TRY004 - it is poison
-            return Found(self.scope, id if isinstance(id, str) else str(id), field="the key function")
+            return Found(self.scope, id if isinstance(id, str) else str(id), field="the key function", detects_resends=True)
 
         return find
 

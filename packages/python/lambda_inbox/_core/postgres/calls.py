@@ -8,10 +8,13 @@ import sys
 import threading
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from ..batch.invocation import Invocation, end_process
 from ..clients.base import Client, Link
+from ..clients.call_writes import CallWrites
+from ..clients.watch.run import Run
 from ..ground import clock
 from ..ground.deadline import GRACE, RESERVE
 from ..ground.driver import _value
@@ -23,9 +26,6 @@ from .lease import Lease
 
 # The longest wait for the response to one query, in seconds.
 RESPONSE_TIMEOUT = 3.0
-
-# The size of the longest result that end_call stores.
-RESULT_BYTES_MAX = 256 * 1024
 
 # The SQLSTATEs with which the server rejects a query's arguments, its caller, its transaction or a missing function.
 REJECTIONS = ("0A", "22", "25001", "3F", "42")
@@ -40,10 +40,6 @@ DIFFERENT_RESULT = (
     "a call already has a different result, so the service may have acted twice: check the delay before a check, and any resolution by an "
     "operator"
 )
-UNFIT_RESULT = (
-    "a call's result is not text or plain JSON of at most 256 KiB, so it was not stored, and a retry that uses it fails unless a check "
-    "returns it: return only the fields that you need, or nothing"
-)
 NOT_STORED = "the outcome of a call was not stored, so `inboxctl calls` may list it as unknown"
 STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the process exits to keep it from acting after a later check"
 
@@ -51,17 +47,27 @@ STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the
 class CallAttempt:
     """One attempt to make a call."""
 
-    def __init__(self, name: str, id: str, scope: str | None, is_json: bool, message_id: str):
+    def __init__(self, run: Run, name: str, id: str | None, scope: str | None, request_hash: str, has_result: bool):
+        key = run.key
         self.name = name
+        # None stands for the default ID, which the SQL functions derive from the key.
         self.id = id
-        # The scope that owns the call, or NULL if any message may use it.
-        self.scope_sql = "NULL" if scope is None else _literal(scope)
-        self.is_json = is_json
-        self.log_fields = {"message_id": message_id, "name": name, "call": name, "id": id}
+        self.has_result = has_result
+        # The last arguments that begin_call and end_call share. The scope owns the call, and is NULL if any message may use it.
+        self.origin_sql = ", ".join([_nullable(scope), from_hex(request_hash), _literal(key.source), _literal(key.id)])
+        shown_id = f"key:{key.source.replace('%', '%25').replace('#', '%23')}#{key.id}" if id is None else id
+        self.log_fields = {"message_id": run.message_id, "name": name, "call": name, "id": shown_id}
+        # uuid4 reads from the operating system each time, so environments that were restored from one snapshot get different IDs.
         self.uuid = uuid.uuid4()
-        self.label = label_of(name, id)
+        self.label = label_of(name, shown_id)
+        # Tells a handler's own retry of this call from its other calls.
+        self.identity = self.label + (request_hash if id is None else "")
         # What this process knows and the table may not. A stop can land anywhere, so `Calls.finish` records what is left here.
         self.outcome: object = NOTHING_TO_RECORD
+        self.writes = CallWrites(run)
+        self.is_write_recorded = False
+        # The attempt that the table has for this call, which an operator must name.
+        self.stored_attempt: str | None = None
 
 
 def label_of(name: str, id: str) -> str:
@@ -112,7 +118,7 @@ class Calls:
         """Looks up the call, and records the attempt if the call may be made. Returns the answer of begin_call, or the state "held"
         without a query if `is_held` is true when the spare connection becomes free."""
         arguments = [f"'{attempt.uuid}'" if has_time else "NULL", f"'{check_after}'", _literal(replaces) if replaces else "NULL"]
-        query = self._new_query("begin_call", attempt, [*arguments, attempt.scope_sql])
+        query = self._new_query("begin_call", attempt, [*arguments, attempt.origin_sql])
         # If the response never arrives, the attempt may be recorded although no call was made.
         attempt.outcome = NOT_DONE if has_time else NOTHING_TO_RECORD
         try:
@@ -122,10 +128,8 @@ class Calls:
                 attempt.outcome = NOTHING_TO_RECORD
             reason = f"{attempt.label} was not made: {_reason_of(error)}"
             # Only an invalid argument would fail again in a later delivery. A NUL in a literal is a syntax error.
-            if not sqlstate(error).startswith(("22", "42601")):
-                return {"state": "retry", "reason": reason}
-            # As a cause, the driver's error would pass for a failure of the message's own transaction.
-            raise RuntimeError(reason) from None
+            return {"state": "invalid" if sqlstate(error).startswith(("22", "42601")) else "retry", "reason": reason}
+        attempt.stored_attempt = str(attempt.uuid) if answer["state"] == "call" else answer.get("attempt")
         if answer["state"] != "call":
             attempt.outcome = NOTHING_TO_RECORD
         return answer
@@ -134,11 +138,17 @@ class Calls:
         """Records the attempt's outcome, and returns the result that later runs will get. If the database is unavailable, the handler
         still gets its result, because its message may be able to commit."""
         outcome = attempt.outcome
-        if outcome is NOTHING_TO_RECORD:
+        has_new_write = bool(attempt.writes.first and attempt.stored_attempt) and not attempt.is_write_recorded
+        if outcome is NOTHING_TO_RECORD and not has_new_write:
             return MISSING
-        result = MISSING if outcome is NOT_DONE else encode(outcome, attempt.is_json)
-        result_sql = "NULL, NULL" if outcome is NOT_DONE else _result_sql(result)
-        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", result_sql, attempt.scope_sql])
+        is_done = outcome is not NOT_DONE and outcome is not NOTHING_TO_RECORD
+        result = MISSING
+        with suppress(ValueError):
+            result = encode(outcome) if is_done and attempt.has_result else MISSING
+        result_sql = f"{from_hex(result.text.encode().hex())}, '{result.kind}'" if is_done else "NULL, NULL"
+        # After NotDone, the retry makes the call again, so it repeats the write too.
+        has_written = has_new_write and outcome is not NOT_DONE
+        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", result_sql, attempt.origin_sql, str(has_written)])
         fields = attempt.log_fields
         ends = self._invocation.ends
         try:
@@ -148,11 +158,14 @@ class Calls:
                 self._invocation.log("warn", NOT_STORED, {**fields, "has_acted": outcome is not NOT_DONE, "reason": _reason_of(error)})
             return result
         attempt.outcome = NOTHING_TO_RECORD
+        attempt.is_write_recorded |= has_new_write
         if outcome is NOT_DONE:
+            attempt.stored_attempt = None
+        if not is_done:
             return MISSING
         stored = CallResult(answer["kind"], answer["result"])
-        if stored == MISSING or stored.text != result.text:
-            self._invocation.log("warn", UNFIT_RESULT if stored == MISSING else DIFFERENT_RESULT, fields)
+        if stored != MISSING and stored.text != result.text:
+            self._invocation.log("warn", DIFFERENT_RESULT, fields)
         return stored
 
     async def finish(self) -> None:
@@ -178,7 +191,7 @@ class Calls:
         return [work for work in self.running.copy() if _is_running(work)]
 
     def _new_query(self, function: str, attempt: CallAttempt, arguments: list[str]) -> _Query:
-        key = map(_literal, [self._invocation.consumer, attempt.name, attempt.id])
+        key = map(_nullable, [self._invocation.consumer, attempt.name, attempt.id])
         return _Query(f"SELECT {_schema()}.{function}({', '.join([*key, *arguments])})")
 
     async def _send_with_lock(self, query: _Query, until: float, is_held: Callable[[], bool] = lambda: False) -> dict[str, str]:
@@ -218,10 +231,8 @@ class Calls:
         return answer
 
 
-def _result_sql(result: CallResult) -> str:
-    """Returns the arguments `result` and `kind` of end_call."""
-    data = result.text.encode()
-    return f"{from_hex(data.hex())}, '{result.kind}'" if len(data) <= RESULT_BYTES_MAX else _result_sql(MISSING)
+def _nullable(text: str | None) -> str:
+    return "NULL" if text is None else _literal(text)
 
 
 def _is_running(work: Any) -> bool:

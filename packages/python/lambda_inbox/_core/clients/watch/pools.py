@@ -13,6 +13,8 @@ from weakref import WeakKeyDictionary, WeakSet
 from ...ground.driver import is_a, unwrapped
 from ...ground.patches import patch_class_of, patch_cursor_factory, patch_pool, patch_psycopg2_extras
 from ...ground.statement import sql_of_call
+from ...ground.threads import current_calls
+from ..call_writes import note_query
 from ..drivers import is_connection
 from .run import current_run, run_on
 
@@ -147,9 +149,12 @@ def _seeing(name: str, method: Any) -> Any:
     """Wraps a method of a cursor or a connection."""
 
     def call(self: Any, *arguments: Any, **options: Any) -> Any:
+        connection = getattr(self, "connection", self)
+        connection = unwrapped(getattr(connection, "_lender", connection))
+        # A write through `tx` is in the message's transaction even in `inbox.outside`, which has no run.
+        if current_calls():
+            note_query(connection, sql_of_call(self, name, arguments, options))
         if run := current_run():
-            connection = getattr(self, "connection", self)
-            connection = unwrapped(getattr(connection, "_lender", connection))
             if connection is run.driver or _owners.get(connection) == id(run.shared):
                 run.see(sql_of_call(self, name, arguments, options), connection)
             # An adapter's `tx` may hide its connection, which could be this one.
