@@ -27,7 +27,7 @@ def handler(message, tx):
             raise NotDone("no charge found")
         return "found"
 
-    inbox.once("charge", ledger.name, charge, check=check)
+    inbox.once("charge", {"ledger": ledger.name}, charge, check=check, id=ledger.name)
 """
 TEST = """
 send() { inbox-stack send "$1" "$(printf '{"ledger": "%s", "seconds": %s}' "$PWD/$2" "$3")"; }

@@ -106,6 +106,14 @@ class Migrate(unittest.TestCase):
         self.assertEqual(database.one("SELECT array_agg(DISTINCT timeout) FROM seen"), ["0"])
         self.says(migrate("pg", database.url), f"were up to date: version {LATEST_VERSION}.")
 
+    def test_the_manuals_index_is_the_one_that_the_migration_creates(self):
+        database = Database()
+        self.addCleanup(database.drop)
+        shape = database.one(SHAPE)
+        database.connection.execute("DROP INDEX lambda_inbox.inbox_call_message")
+        database.connection.execute(marked("index-call-messages"))
+        self.assertEqual(database.one(SHAPE), shape)
+
     def test_of_all_at_once_one_creates_the_tables_also_behind_a_pooler(self):
         database = self.database()
         database.connection.execute(f"ALTER DATABASE {database.name} SET default_transaction_isolation = serializable")

@@ -168,6 +168,25 @@ async fn a_role_with_its_own_execute_privileges_can_prune_after_the_migration() 
 }
 
 #[tokio::test]
+async fn the_migration_indexes_the_calls_only_if_that_is_quick() {
+    const INDEX: &str = "lambda_inbox.inbox_call_message";
+    let mut world = World::new().await;
+    for (rows, expected) in [(10, 1), (20_000, 0)] {
+        let fill = format!(
+            "DROP INDEX {INDEX}; INSERT INTO lambda_inbox.inbox_call \
+             SELECT 'shop', 'notice', gen_random_uuid(), gen_random_uuid(), now(), 120, repeat('x', 1800) \
+             FROM generate_series(1, {rows})"
+        );
+        world.run(fill).await;
+        migrate(&mut world.connection, &Schema::default())
+            .await
+            .unwrap();
+        let indexes = format!("SELECT count(to_regclass('{INDEX}'))");
+        assert_eq!(world.number(indexes).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn the_migration_indexes_the_failure_log_only_if_that_is_quick() {
     const INDEX: &str = "lambda_inbox.inbox_failure_transport_message_id_idx";
     let mut world = World::new().await;
