@@ -18,16 +18,16 @@ enum Quote {
     Other(Value),
 }
 
-async fn quote(_: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+async fn quote(_: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     // The inbox has already connected, and must have left this choice to the application.
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     provider.install_default().expect("no default provider");
 
     let weights = [0.1 + 0.2, 7.0, 1e-7, 3e21].map(|value| Weight::Kilograms { value });
     let price = Quote::Price { euros: 4.95 };
-    let stored = once_json("weigh", 1, async { Ok(weights.clone()) }).await?;
+    let stored = once_json(tx, "weigh", &(),  async { Ok(weights.clone()) }).id(1).await?;
     assert_eq!(stored, weights);
-    let stored = once_json("quote", 1, async { Ok(price.clone()) }).await?;
+    let stored = once_json(tx, "quote", &(),  async { Ok(price.clone()) }).id(1).await?;
     assert_eq!(stored, price);
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! The consumer of `calls`. It charges a card, then requests an invoice and a receipt concurrently,
 //! and writes the three answers to the ledger.
+//!
+//! The calls have explicit IDs, so that they share their records with the previous release's.
 
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{BoxError, CallError, HandlerError, Inbox, Message, once, once_json};
@@ -39,26 +41,37 @@ async fn ask_json(request: String) -> Result<Value, CallError> {
     Ok(serde_json::from_str(&ask(request).await?)?)
 }
 
-async fn charge(number: i64, delay: Duration) -> Result<String, HandlerError> {
+async fn charge(tx: &PgConnection, number: i64, delay: Duration) -> Result<String, HandlerError> {
     let since = UNIX_EPOCH.elapsed()?.as_millis();
+    let request = json!({ "number": number });
     let mut call = once(
+        tx,
         "charge",
-        number,
+        &request,
         ask(format!("make charge {number} {since}")),
-    );
+    )
+    .id(number);
     if var("CHECK").is_ok() {
         call = call.check(ask(format!("find charge {number}")));
     }
     Ok(call.check_after(delay).await?)
 }
 
-async fn document(name: &str, number: i64, delay: Duration) -> Result<Value, HandlerError> {
+async fn document(
+    tx: &PgConnection,
+    name: &str,
+    number: i64,
+    delay: Duration,
+) -> Result<Value, HandlerError> {
     let since = UNIX_EPOCH.elapsed()?.as_millis();
+    let request = json!({ "number": number });
     let mut call = once_json(
+        tx,
         name,
-        number,
+        &request,
         ask_json(format!("make {name} {number} {since}")),
-    );
+    )
+    .id(number);
     if var("CHECK").is_ok() {
         call = call.check(ask_json(format!("find {name} {number}")));
     }
@@ -69,10 +82,10 @@ async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), 
     let payment = &message.body;
     let number = payment.number;
     let delay = Duration::from_secs(var("CHECK_AFTER_SECONDS")?.parse()?);
-    let charge = charge(number, delay).await?;
+    let charge = charge(conn, number, delay).await?;
     let (invoice, receipt) = tokio::join!(
-        document("invoice", number, delay),
-        document("receipt", number, delay)
+        document(conn, "invoice", number, delay),
+        document(conn, "receipt", number, delay)
     );
     let answers = json!({"charge": charge, "invoice": invoice?, "receipt": receipt?});
     let inserted = sqlx::query(INSERT)

@@ -6,7 +6,7 @@
 
 use crate::connection::Store;
 use crate::error::StoreError;
-use crate::key::Consumer;
+use crate::key::{Consumer, Fingerprint, Key};
 use crate::sql::literal::Arguments;
 use crate::sql::template::Template;
 use lambda_inbox_connect::sqlstate;
@@ -16,7 +16,6 @@ use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
-use uuid::Uuid;
 
 /// How long to wait for one response, because an idle connection may have died silently. It is
 /// longer than the SQL functions' lock timeout.
@@ -31,30 +30,57 @@ pub struct CallAttempt {
     consumer: Consumer,
     /// What the call does, such as `charge`.
     pub name: String,
-    /// What the call is for, such as a payment attempt's ID.
-    pub id: String,
+    /// What the call is for, such as a recipient, or `None` if the call belongs to its message.
+    pub id: Option<String>,
+    /// The hash of the request.
+    pub request: Fingerprint,
     /// The scope that owns the call, such as a tenant, or `None` if any message may use it.
     scope: Option<String>,
+    message: Key,
     attempt: String,
 }
 
 impl CallAttempt {
-    /// Creates an attempt with a new random ID.
-    pub fn new(consumer: Consumer, name: String, id: String, scope: Option<String>) -> Self {
+    /// Creates an attempt of the call that `message` makes.
+    ///
+    /// The attempt's ID comes directly from the operating system. Any crate can make `uuid` use a
+    /// seeded generator, which repeats its IDs in environments that were restored from one snapshot.
+    ///
+    /// # Panics
+    /// If the operating system provides no random bytes.
+    #[expect(clippy::expect_used, reason = "a `HashMap` panics in this case too")]
+    pub fn new(
+        consumer: Consumer,
+        message: Key,
+        name: String,
+        id: Option<String>,
+        scope: Option<String>,
+        request: Fingerprint,
+    ) -> Self {
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).expect("the system provides random bytes");
+        let attempt = uuid::Builder::from_random_bytes(random).into_uuid();
         Self {
             consumer,
             name,
             id,
+            request,
             scope,
-            attempt: Uuid::now_v7().to_string(),
+            message,
+            attempt: attempt.to_string(),
         }
     }
 
+    /// Returns the arguments `?1` to `?7`, which both SQL functions take.
     fn arguments(&self) -> Arguments {
         Arguments::default()
             .text(Some(self.consumer.as_str()))
             .text(Some(&self.name))
-            .text(Some(&self.id))
+            .text(self.id.as_deref())
+            .text(self.scope.as_deref())
+            .bytes(self.request.as_bytes())
+            .text(Some(self.message.source()))
+            .text(Some(self.message.id()))
     }
 }
 
@@ -78,6 +104,15 @@ impl CallResult {
         Self {
             text,
             kind: Some(kind),
+        }
+    }
+
+    /// Returns this result, or [`MISSING`](Self::MISSING) if it is too long to be stored.
+    #[must_use]
+    pub fn or_missing(self) -> Self {
+        match self.text.len() <= RESULT_BYTES_MAX {
+            true => self,
+            false => Self::MISSING,
         }
     }
 
@@ -121,6 +156,11 @@ pub enum CallState {
         /// The explanation for the log, which names both scopes.
         reason: String,
     },
+    /// An earlier attempt had a different request, or has written in its message's transaction.
+    Refused {
+        /// The explanation for the log, which names the commands that release the call.
+        reason: String,
+    },
     /// The call must not be made now.
     Retry {
         /// The explanation for the log.
@@ -153,10 +193,9 @@ impl Store {
             .arguments()
             .text(has_time.then_some(&call.attempt))
             .text(Some(&check_after.as_secs_f64().to_string()))
-            .text(replaces)
-            .text(call.scope.as_deref());
-        self.query_on_spare("begin_call(?1, ?2, ?3, ?4, ?5, ?6, ?7)", &arguments, until)
-            .await
+            .text(replaces);
+        let function = "begin_call(?1, ?2, ?3, ?8, ?9, ?10, ?4, ?5, ?6, ?7)";
+        self.query_on_spare(function, &arguments, until).await
     }
 
     /// Stores a call's result, or deletes the attempt if `result` is `None`. Returns the result that
@@ -172,18 +211,15 @@ impl Store {
     ) -> Result<Option<CallResult>, CallRecordError> {
         let arguments = call.arguments().text(Some(&call.attempt));
         let Some(result) = result else {
-            let query = self.query_on_spare("end_call(?1, ?2, ?3, ?4, NULL)", &arguments, until);
+            let function = "end_call(?1, ?2, ?3, ?8, NULL, NULL, ?4, ?5, ?6, ?7)";
+            let query = self.query_on_spare(function, &arguments, until);
             return query.await.map(|IgnoredAny| None);
         };
-        let missing = CallResult::MISSING;
-        let fits = result.text.len() <= RESULT_BYTES_MAX;
-        let result = if fits { result } else { &missing };
         let arguments = arguments
             .bytes(result.text.as_bytes())
-            .text(result.kind_name())
-            .text(call.scope.as_deref());
-        self.query_on_spare("end_call(?1, ?2, ?3, ?4, ?5, ?6, ?7)", &arguments, until)
-            .await
+            .text(result.kind_name());
+        let function = "end_call(?1, ?2, ?3, ?8, ?9, ?10, ?4, ?5, ?6, ?7)";
+        self.query_on_spare(function, &arguments, until).await
     }
 
     /// Calls an SQL function in its own transaction, and parses its JSON result. The functions are

@@ -48,23 +48,31 @@ async fn check_and_publish(
 }
 
 /// The call returns the order's `result`, or has an unknown outcome if that is null.
-async fn charge(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+async fn charge(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     let id = order.body["id"].as_str().ok_or("the order has no ID")?;
     let result = order.body["result"].as_str().ok_or("the response was lost");
-    once("charge", id, async { Ok(result?.to_owned()) }).await?;
+    once(tx, "charge", &order.body, async { Ok(result?.to_owned()) })
+        .id(id)
+        .await?;
     Ok(())
 }
 
 /// The call returns the order's `result`, repeated `times` times in a text or in a JSON list.
-async fn report(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+async fn report(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     let id = order.body["id"].as_str().ok_or("the order has no ID")?;
     let times = usize::deserialize(&order.body["times"])?;
     let result = &order.body["result"];
     if order.body["json"] == true {
-        once_json("report", id, async { Ok(vec![result.clone(); times]) }).await?;
+        once_json(tx, "report", &order.body, async {
+            Ok(vec![result.clone(); times])
+        })
+        .id(id)
+        .await?;
     } else {
         let text = String::deserialize(result)?.repeat(times);
-        once("report", id, async { Ok(text) }).await?;
+        once(tx, "report", &order.body, async { Ok(text) })
+            .id(id)
+            .await?;
     }
     Ok(())
 }

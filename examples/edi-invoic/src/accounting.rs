@@ -1,6 +1,7 @@
 //! The client of an accounting API that has no idempotency keys, but can search by reference.
 
 use crate::invoice::Invoice;
+use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{BoxError, CallError, HandlerError, once_json};
 use lambda_inbox_edi::Party;
 use reqwest::{Client, Url, redirect, retry};
@@ -42,6 +43,7 @@ impl Accounting {
     /// Creates the invoice unless an earlier delivery has, and returns the API's answer.
     pub(crate) async fn create_once(
         &self,
+        tx: &PgConnection,
         supplier: &Party,
         buyer: &Party,
         invoice: &Invoice,
@@ -51,19 +53,25 @@ impl Accounting {
         let buyer = [buyer.id(), buyer.qualifier()];
         // Two suppliers may use the same number. JSON keeps the parts apart, whatever they contain.
         let reference = json!([supplier, buyer, invoice.number]).to_string();
+        // A resend may write 119.00 as 119, which must not change the request.
+        let (whole, cents) = invoice
+            .amount
+            .split_once('.')
+            .unwrap_or((&invoice.amount, ""));
         let request = json!({
             "reference": reference,
             "supplier": supplier.join(":"),
             "number": invoice.number,
-            "amount": invoice.amount,
+            "amount": format!("{whole}.{cents:0<2}"),
             "currency": invoice.currency,
         });
         // The key's scope also has routing addresses, which may change, so scopes share the call.
-        let answer = once_json("create-invoice", &reference, self.create(&request))
+        let answer = once_json(tx, "create-invoice", &request, self.create(&request))
+            .id(&reference)
             .shared()
             .check(self.find(&reference))
             .await?;
-        // Otherwise, a different invoice that reuses a number would silently get the first one's answer.
+        // The check searches by reference, so it can find another invoice that had the same number.
         if number(&answer["amount"]) != invoice.amount.parse().ok()
             || answer["currency"] != invoice.currency
         {

@@ -42,7 +42,7 @@ async fn save_invoices(
         let insert = match accounting {
             Some(accounting) => {
                 let answer = accounting
-                    .create_once(header.sender(), header.receiver(), &invoice)
+                    .create_once(conn, header.sender(), header.receiver(), &invoice)
                     .await?;
                 sqlx::query(INSERT_WITH_ANSWER).bind(answer.to_string())
             }

@@ -2,6 +2,7 @@
 
 pub mod provider;
 
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{BoxError, CallError, Inbox, Message, handler_fn, once_json, sqlx};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -28,14 +29,15 @@ async fn main() -> Result<(), BoxError> {
         let payment = &message.body;
         let id = &payment.attempt_id;
         let request = json!({ "reference": id, "card": payment.card, "amount": payment.amount });
-        let charge: Charge = once_json("charge", id, provider.post("/charges", &request, &[402]))
+        let call = provider.post("/charges", &request, &[402]);
+        let charge: Charge = once_json(tx, "charge", &request, call)
             .check(async {
                 let charges: Vec<Charge> = provider.search("/charges", id).await?;
                 let found = charges.into_iter().find(|charge| charge.reference == *id);
                 found.ok_or_else(|| CallError::not_done("no charge found"))
             })
             .await?;
-        sqlx::query("INSERT INTO charge VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING")
+        sqlx::query("INSERT INTO charge VALUES ($1, $2, $3, $4)")
             .bind(id)
             .bind(&payment.order_id)
             .bind(charge.id)
@@ -44,5 +46,6 @@ async fn main() -> Result<(), BoxError> {
             .await?;
         Ok(())
     });
-    lambda_inbox::run(Inbox::from_env("payments")?.handler(handler)).await
+    let inbox = Inbox::builder_from_env("payments")?.key(JsonPointer::new("/attempt_id"));
+    lambda_inbox::run(inbox.build()?.handler(handler)).await
 }

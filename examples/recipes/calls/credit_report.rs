@@ -2,6 +2,7 @@
 
 pub mod provider;
 
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{BoxError, Inbox, Message, handler_fn, once_json, sqlx};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,14 +25,15 @@ async fn main() -> Result<(), BoxError> {
         let loan = &message.body;
         let request = json!({ "reference": loan.id, "company": loan.company });
         let call = provider.post("/reports", &request, &[]);
-        let answer: Value = once_json("report", &loan.id, call).await?;
+        let answer: Value = once_json(tx, "report", &request, call).await?;
         let report: Report = serde_json::from_value(answer)?;
-        sqlx::query("INSERT INTO credit_report VALUES ($1, $2) ON CONFLICT DO NOTHING")
+        sqlx::query("INSERT INTO credit_report VALUES ($1, $2)")
             .bind(&loan.id)
             .bind(report.score)
             .execute(tx)
             .await?;
         Ok(())
     });
-    lambda_inbox::run(Inbox::from_env("loans")?.handler(handler)).await
+    let inbox = Inbox::builder_from_env("loans")?.key(JsonPointer::new("/id"));
+    lambda_inbox::run(inbox.build()?.handler(handler)).await
 }

@@ -3,6 +3,7 @@
 pub mod provider;
 
 use futures_util::future::join_all;
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{BoxError, Inbox, Message, handler_fn, once, sqlx};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -30,16 +31,17 @@ async fn main() -> Result<(), BoxError> {
                 provider.post::<Value>("/notices", &request, &[]).await?;
                 Ok(String::new())
             };
-            once("notice", reference, call).await
+            once(tx, "notice", &request, call).id(reference).await
         });
         for result in join_all(calls).await {
             result?;
         }
-        sqlx::query("INSERT INTO sent_notice VALUES ($1) ON CONFLICT DO NOTHING")
+        sqlx::query("INSERT INTO sent_notice VALUES ($1)")
             .bind(&notice.id)
             .execute(tx)
             .await?;
         Ok(())
     });
-    lambda_inbox::run(Inbox::from_env("notices")?.handler(handler)).await
+    let inbox = Inbox::builder_from_env("notices")?.key(JsonPointer::new("/id"));
+    lambda_inbox::run(inbox.build()?.handler(handler)).await
 }

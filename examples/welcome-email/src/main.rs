@@ -5,6 +5,7 @@ use aws_sdk_sesv2::types::{self, Body, Content, Destination, EmailContent};
 use aws_sdk_sesv2::{Client, error::SdkError, operation::send_email::SendEmailError};
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use hyper_util::client::legacy::Error as HttpError;
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{BoxError, CallError, Inbox, Message, handler_fn, once, sqlx};
 use std::{error::Error, iter::successors, time::Duration};
 
@@ -30,7 +31,7 @@ async fn main() -> Result<(), BoxError> {
             .from_email_address(&sender)
             .destination(Destination::builder().to_addresses(&user.email).build())
             .content(EmailContent::builder().simple(content.build()).build());
-        let email_id = once("welcome", &user.id, async {
+        let email_id = once(tx, "welcome", &[&user.email], async {
             match email.send().await {
                 Ok(sent) => Ok(sent.message_id.unwrap_or_default()),
                 Err(error) if was_not_sent(&error) => Err(CallError::not_done(error)),
@@ -45,7 +46,8 @@ async fn main() -> Result<(), BoxError> {
             .await?;
         Ok(())
     });
-    lambda_inbox::run(Inbox::from_env("emails")?.handler(handler)).await
+    let inbox = Inbox::builder_from_env("emails")?.key(JsonPointer::new("/id"));
+    lambda_inbox::run(inbox.build()?.handler(handler)).await
 }
 
 /// Returns a client that never retries, and opens a new connection for each email.

@@ -104,7 +104,7 @@ async fn a_lost_response_sends_no_second_email() -> Result<(), BoxError> {
         mailer.query(SKIP_DELAY).await?;
     }
     assert_eq!(mailer.ses.take_recipients().await, ["new@example.com"]);
-    let unknown = "SELECT id FROM lambda_inbox.unknown_calls('emails')";
+    let unknown = "SELECT message_id FROM lambda_inbox.inbox_call WHERE result IS NULL";
     assert_eq!(mailer.query(unknown).await?, ["u-1"]);
     Ok(())
 }

@@ -81,7 +81,7 @@ async fn two_suppliers_may_share_a_number_but_one_may_not_reuse_it_for_another_t
         assert_eq!(verdict.outcome, "processed");
     }
     let reused = hub.send(&interchange("MILL", 2, "5.00")).await;
-    assert!(reused.reason.contains("already used"), "{reused:?}");
+    assert!(reused.reason.contains("a different request"), "{reused:?}");
 
     let expected = [1, 2, 3, 4].map(|number| format!("invoices-{number}"));
     assert_eq!(stored_ids(&mut hub).await, expected);

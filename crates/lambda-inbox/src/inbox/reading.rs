@@ -20,6 +20,8 @@ pub struct Reading {
     /// The record's row for the inbox table, or `None` if the record is rejected, for example
     /// because it has no key.
     pub entry: Option<Arc<Entry>>,
+    /// Whether the key stays the same if the producer sends the message again.
+    pub detects_resends: bool,
     /// The reason why the record is rejected.
     pub reason: Option<String>,
     /// The message that the handler would receive, or `None` if the record is rejected or ignored.
@@ -53,6 +55,7 @@ impl Inbox {
         };
         let reading = |record: &Record| Reading {
             entry: record.entry.clone(),
+            detects_resends: record.detects_resends,
             reason: record
                 .rejection
                 .as_ref()

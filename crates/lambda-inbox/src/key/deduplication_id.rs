@@ -80,7 +80,7 @@ impl DeduplicationId {
         }
         // A queue's name cannot contain a slash, so the first slash separates it from the group.
         let source = format!("{}/{group}", queue_name(record.event_source_arn.as_deref()));
-        let mut found_key = FoundKey::new(source, id, || FIELD.to_owned())?;
+        let mut found_key = FoundKey::new(source, id, || FIELD.to_owned())?.changed_by_resend();
         match hash {
             Some(hash) if hash.is_hash_of_message(message) => {
                 found_key.weak = Some(WeakId::BodyHash)

@@ -26,6 +26,7 @@ impl Sns {
         let sns = message.content.sns.as_ref();
         let sns = sns.ok_or_else(|| KeyProblem::Missing { field: field() })?;
         FoundKey::new(sns.topic_arn.clone(), &sns.message_id, field)
+            .map(FoundKey::changed_by_resend)
     }
 }
 
@@ -72,12 +73,13 @@ impl EventBridge {
                 problem,
             });
         }
-        match &event.replay_name {
+        let found_key = match &event.replay_name {
             Some(replay) if self.replays_run_again => {
                 let id = format!("{}{REPLAY_SEPARATOR}{replay}", event.id);
                 FoundKey::new(event.source.clone(), &id, field)
             }
             Some(_) | None => FoundKey::new(event.source.clone(), &event.id, field),
-        }
+        };
+        found_key.map(FoundKey::changed_by_resend)
     }
 }

@@ -92,7 +92,10 @@ impl MessageId {
             && stream.system.may_repeat_keys()
         {
             let id = content::id(message.record, stream);
-            return FoundKey::new(stream.source.clone(), &id, || "the source".to_owned());
+            return Ok(FoundKey {
+                detects_resends: stream.system.detects_resends(),
+                ..FoundKey::new(stream.source.clone(), &id, || "the source".to_owned())?
+            });
         }
         if self.ignores_attributes {
             return key_from_message_id(message.record);
@@ -127,6 +130,7 @@ pub(crate) fn key_from_message_id(record: &RawRecord) -> Result<FoundKey, KeyPro
         let body_may_change = !stream.system.has_stable_body();
         return Ok(FoundKey {
             fingerprint: body_may_change.then(|| Fingerprint::of_bytes(id.as_bytes())),
+            detects_resends: stream.system.detects_resends(),
             ..FoundKey::new(stream.source.clone(), id, field)?
         });
     }
@@ -134,7 +138,7 @@ pub(crate) fn key_from_message_id(record: &RawRecord) -> Result<FoundKey, KeyPro
         .message_id
         .as_deref()
         .ok_or_else(|| KeyProblem::Missing { field: field() })?;
-    FoundKey::new(MESSAGE_ID_SOURCE, id, field)
+    FoundKey::new(MESSAGE_ID_SOURCE, id, field).map(FoundKey::changed_by_resend)
 }
 
 /// Returns the id that the sender's outbox assigned to the message. If the message went through
@@ -200,7 +204,7 @@ pub(super) fn key_from_redrive_stamp(record: &RawRecord) -> Result<FoundKey, Key
     }
     let milliseconds = milliseconds.parse().map_err(|_| malformed())?;
     let sent_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(milliseconds));
-    let found_key = FoundKey::new(MESSAGE_ID_SOURCE, id, field)?;
+    let found_key = FoundKey::new(MESSAGE_ID_SOURCE, id, field)?.changed_by_resend();
     Ok(FoundKey {
         sent_at: Some(sent_at.ok_or_else(malformed)?),
         ..found_key

@@ -300,6 +300,9 @@ pub(crate) struct FoundKey {
     /// The scope, if the user's strategy has read it from the message, so that it may be a tenant.
     /// It stays if a weak key is replaced.
     pub(crate) scope_from_message: Option<String>,
+    /// Whether the message has the same key if its producer sends it again. Only then can the key
+    /// be the ID of a call.
+    pub(crate) detects_resends: bool,
 }
 
 impl FoundKey {
@@ -329,11 +332,18 @@ impl FoundKey {
             fingerprint: None,
             weak: is_nil(value).then_some(WeakId::Nil),
             scope_from_message: None,
+            detects_resends: true,
         })
     }
 
     fn with_scope_from_message(mut self) -> Self {
         self.scope_from_message = Some(self.key.source().to_owned());
+        self
+    }
+
+    /// Marks a key that changes if the producer sends the message again.
+    fn changed_by_resend(mut self) -> Self {
+        self.detects_resends = false;
         self
     }
 }

@@ -84,6 +84,7 @@ pub(super) fn replace_if_weak(
         // A hand-written event may have an all-zero MessageId, and then both keys are the same.
         legacy: (legacy.key != replacement.key).then(|| Box::new(legacy)),
         key: replacement.key,
+        detects_resends: replacement.detects_resends,
         ..found_key
     })
 }

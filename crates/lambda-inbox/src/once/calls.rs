@@ -5,27 +5,26 @@
 //! - Committing the key before calling, which loses calls.
 //! - Running the `check` before every call, because searches lag.
 //! - Calling before the transaction, which cannot validate the order first.
-//! - The message's key as a default id, which a redrive changes.
+//! - An ID that the caller must invent, which a rollback can change, as with a serial number.
 //! - Treating connection errors as "not done", because after a redirect or a second request, a
 //!   client reports "connection refused" although the service has acted.
 //! - Pausing calls after several unknown outcomes, which lets a few messages block all others.
 //!
-//! The consumer's name, the spare connection and the time limit are in a task-local, so a call from
-//! a spawned task compiles, and fails without calling the service. Passing `tx` instead would need
-//! a wrapper type, whose mutable borrow would rule out concurrent calls.
+//! The message's key, the spare connection and the time limit are in a task-local. `tx` is never
+//! used. Its shared borrow only keeps a call from writing, and still allows concurrent calls.
 
 use super::error::{OnceError, label};
 use super::request::{DROPPED, Prepared};
 use super::result::Format;
 use crate::batch::Batch;
 use crate::batch::timekeeper::{Timekeeper, Turn};
-use crate::handler::{BulkError, RetryAdvice};
+use crate::handler::{BulkError, HandlerError, RetryAdvice};
 use crate::settings::Settings;
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{CallAttempt, CallRecordError, CallResult, CallState, Store};
-use std::collections::BTreeMap;
+use lambda_inbox_store::{CallAttempt, CallRecordError, CallResult, CallState, Key, Store};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -35,8 +34,22 @@ tokio::task_local! {
 
 const REPEATED: &str = "a call is made again, because its check found nothing";
 
-const NOT_STORED: &str = "a call's result cannot be stored as text or JSON of at most 256 KiB, so a \
-    retry fails unless a check returns it: return only the fields that you need";
+const IN_BULK: &str = "once does not work in a bulk handler: use a handler for single messages";
+
+const NOT_JSON: &str = "its request cannot be converted to JSON: use only strings or numbers as \
+    the keys of a map";
+
+const NEEDS_KEY: &str = "the message's key changes if the producer sends it again, which would \
+    repeat the call: use a key from the body, such as `.key(JsonPointer::new(\"/id\"))`, or give \
+    the call an `.id(..)` from the body";
+
+const NEEDS_ID: &str = "the message has already made a call with this name: give each call an \
+    `.id(..)`";
+
+const SHARED_WITHOUT_ID: &str = "`.shared()` only applies to a call with an ID: add `.id(..)`";
+
+const NOT_STORED: &str = "was made, but its result cannot be stored and read back as text or JSON \
+    of at most 256 KiB: return only the fields that you need, or `()` from once_json";
 
 const OTHER_RESULT: &str = "a call already has a different result, so the service may have acted \
     twice: check the delay before a check, and any resolution by an operator";
@@ -47,6 +60,9 @@ const IGNORED_ERROR: &str = "the handler continued without a call's result, so n
 /// An attempt with its result, or with `None` if the service has not acted on it.
 type KnownOutcome = (CallAttempt, Option<CallResult>);
 
+/// A call's name, ID and request hash. The hash tells apart two calls without an ID.
+type CallKey = (String, Option<String>, Vec<u8>);
+
 /// The calls that a handler makes during one run.
 pub(crate) struct Calls {
     store: Store,
@@ -55,18 +71,24 @@ pub(crate) struct Calls {
     turn: Turn,
     /// The time at which to stop waiting for the database.
     until: Instant,
-    is_bulk: bool,
-    /// The scope that owns the calls, unless they are shared.
+    /// The message's key, or `None` in a bulk handler.
+    message: Option<Key>,
+    detects_resends: bool,
+    /// The scope that owns the calls that have an ID, unless they are shared.
     scope: Option<String>,
+    /// The names of the calls without an ID, except those that have certainly not acted.
+    used_names: Mutex<BTreeSet<String>>,
+    /// The first reason why the message must fail permanently, whatever the handler returns.
+    refusal: OnceLock<String>,
     running_count: AtomicUsize,
     /// The outcomes that this process knows, but the table may not. A handler's future can be
     /// dropped at any await, so [`Calls::finish`] records them afterwards.
     unrecorded: Mutex<Vec<KnownOutcome>>,
-    /// The reason for each call that was left for a later delivery, by name and ID.
-    postponed: Mutex<BTreeMap<(String, String), String>>,
+    /// The reason for each call that was left for a later delivery.
+    postponed: Mutex<BTreeMap<CallKey, String>>,
     /// The same for each call on which the service may have acted, but whose result the handler
     /// has not received.
-    unresolved: Mutex<BTreeMap<(String, String), String>>,
+    unresolved: Mutex<BTreeMap<CallKey, String>>,
 }
 
 impl Calls {
@@ -77,14 +99,18 @@ impl Calls {
         turn: Turn,
         position: Option<usize>,
     ) -> Arc<Self> {
+        let record = position.map(|position| &batch.records[position]);
         Arc::new(Self {
             store,
             settings: Arc::clone(&batch.settings),
             timekeeper: Arc::clone(&batch.timekeeper),
             turn,
             until: batch.deadline.settle_until(),
-            is_bulk: position.is_none(),
-            scope: position.and_then(|position| batch.records[position].call_scope.clone()),
+            message: record.map(|record| record.entry().key.clone()),
+            detects_resends: record.is_some_and(|record| record.detects_resends),
+            scope: record.and_then(|record| record.call_scope.clone()),
+            used_names: Mutex::default(),
+            refusal: OnceLock::new(),
             running_count: AtomicUsize::new(0),
             unrecorded: Mutex::default(),
             postponed: Mutex::default(),
@@ -97,8 +123,8 @@ impl Calls {
         CALLS.scope(self, handler)
     }
 
-    /// Returns the handler's result, unless it would lose a postponed call, or commit without the
-    /// result of a call on which the service may have acted.
+    /// Returns the handler's result, unless it would lose a postponed or refused call, or commit
+    /// without the result of a call on which the service may have acted.
     pub(crate) fn retry_if_unfinished(
         &self,
         result: Result<(), BulkError>,
@@ -106,6 +132,9 @@ impl Calls {
         let is_retried = matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent());
         if !is_retried && let Some((_, reason)) = lock(&self.postponed).pop_first() {
             return Err(BulkError::Whole(reason.into()));
+        }
+        if let Some(reason) = self.refusal.get() {
+            return Err(BulkError::Whole(HandlerError::permanent(reason.clone())));
         }
         result?;
         match lock(&self.unresolved).pop_first() {
@@ -150,59 +179,84 @@ impl Calls {
 
     /// Returns the calls of the running handler.
     pub(super) fn current() -> Result<Arc<Self>, OnceError> {
-        match CALLS.try_with(Arc::clone) {
-            Ok(calls) if calls.is_bulk => Err(OnceError::new(
-                "once does not work in a bulk handler, so the call was not made: use a handler for \
-                 single messages",
-            )),
-            Ok(calls) => Ok(calls),
-            Err(_) => Err(OnceError::new(
+        CALLS.try_with(Arc::clone).map_err(|_| {
+            OnceError::new(
                 "once only works in a handler of an inbox on Postgres, so the call was not made: \
                  await it in the handler itself and not in a spawned task. In a test, deliver the \
                  message with the test kit's InProcess, and on Redis or DynamoDB, \
                  use the message's idempotency key",
-            )),
-        }
+            )
+        })
     }
 
     /// Returns the call's stored result, or makes the call if that is safe.
     pub(super) async fn run<T>(&self, mut once: Prepared<'_, T>) -> Result<T, OnceError> {
-        let key = (once.name.clone(), once.id.clone());
+        let label = label(&once.name, once.id.as_deref());
+        let call = self
+            .new_attempt(&once)
+            .map_err(|reason| self.refuse(format!("{label} was not made, because {reason}")))?;
+        let key = key_of(&call);
         // This reason stays if the handler drops the future.
-        let dropped = format!("{}: {DROPPED}", label(&once.name, &once.id));
-        lock(&self.unresolved).insert(key.clone(), dropped);
-        let result = self.resolve(&mut once).await;
+        lock(&self.unresolved).insert(key.clone(), format!("{label}: {DROPPED}"));
+        let result = self.resolve(&call, &mut once).await;
+        let is_not_done = result.as_ref().is_err_and(|error| error.can_be_caught);
+        if call.id.is_none() && (is_not_done || lock(&self.postponed).contains_key(&key)) {
+            lock(&self.used_names).remove(&call.name);
+        }
         match &result {
-            Err(error) if !error.can_be_caught => lock(&self.unresolved).insert(key, chain(error)),
+            Err(error) if !is_not_done => lock(&self.unresolved).insert(key, chain(error)),
             _ => lock(&self.unresolved).remove(&key),
         };
         result
     }
 
-    async fn resolve<T>(&self, once: &mut Prepared<'_, T>) -> Result<T, OnceError> {
+    /// Returns a new attempt of the call, or the reason why the handler must not make it.
+    fn new_attempt<T>(&self, once: &Prepared<'_, T>) -> Result<CallAttempt, &'static str> {
+        let message = self.message.clone().ok_or(IN_BULK)?;
+        let request = once.request.clone().ok_or(NOT_JSON)?;
+        let scope = match once.id {
+            Some(_) => self.scope.clone().filter(|_| !once.is_shared),
+            None if once.is_shared => return Err(SHARED_WITHOUT_ID),
+            None if !self.detects_resends => return Err(NEEDS_KEY),
+            None if !lock(&self.used_names).insert(once.name.clone()) => return Err(NEEDS_ID),
+            // The message's key contains its scope.
+            None => None,
+        };
         let consumer = self.settings.consumer.clone();
-        let scope = self.scope.clone().filter(|_| !once.is_shared);
-        let call = CallAttempt::new(consumer, once.name.clone(), once.id.clone(), scope);
+        let (name, id) = (once.name.clone(), once.id.clone());
+        Ok(CallAttempt::new(
+            consumer, message, name, id, scope, request,
+        ))
+    }
+
+    async fn resolve<T>(
+        &self,
+        call: &CallAttempt,
+        once: &mut Prepared<'_, T>,
+    ) -> Result<T, OnceError> {
         // The handler may retry a postponed call itself.
-        lock(&self.postponed).remove(&(call.name.clone(), call.id.clone()));
+        lock(&self.postponed).remove(&key_of(call));
         // The message will be retried, so if this call is a fallback for a postponed one, both
         // would be made.
         let earlier = lock(&self.postponed).values().next().cloned();
         if let Some(reason) = earlier {
-            return Err(self.postpone(&call, OnceError::new(reason)));
+            return Err(self.postpone(call, OnceError::new(reason)));
         }
         let mut checked_attempt = None;
         loop {
             let mut running = Running::new(self);
-            let state = self.begin(&call, once.check_after, checked_attempt.as_deref());
+            let state = self.begin(call, once.check_after, checked_attempt.as_deref());
             let state = state.await.map_err(|error| {
                 let is_invalid = error.is_invalid_argument();
-                let error = OnceError::new(format!("{} was not made", label(&call.name, &call.id)))
-                    .caused_by(error);
+                let error = OnceError::new(format!(
+                    "{} was not made",
+                    label(&call.name, call.id.as_deref())
+                ))
+                .caused_by(error);
                 if is_invalid {
-                    error.catchable()
+                    self.refuse(chain(&error))
                 } else {
-                    self.postpone(&call, error)
+                    self.postpone(call, error)
                 }
             })?;
             let (attempt, reason) = match state {
@@ -211,25 +265,26 @@ impl Calls {
                     if checked_attempt.is_some() {
                         tracing::warn!(name = call.name, id = call.id, "{REPEATED}");
                     }
-                    return self.make_call(&call, once).await;
+                    return self.make_call(call, once).await;
                 }
                 CallState::Call => {
-                    self.end(&call, None).await;
+                    self.end(call, None).await;
                     let reason = format!(
                         "{} was not started, because too little time was left after recording it",
-                        label(&call.name, &call.id)
+                        label(&call.name, call.id.as_deref())
                     );
-                    return Err(self.postpone(&call, OnceError::new(reason)));
+                    return Err(self.postpone(call, OnceError::new(reason)));
                 }
                 CallState::Done { result, attempt } => {
                     drop(running);
-                    return self.replay(&call, once, result, &attempt).await;
+                    return self.replay(call, once, result, &attempt).await;
                 }
                 CallState::OtherScope { reason } => {
                     return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
                 }
+                CallState::Refused { reason } => return Err(self.refuse(reason)),
                 CallState::Retry { reason } => {
-                    return Err(self.postpone(&call, OnceError::new(reason)));
+                    return Err(self.postpone(call, OnceError::new(reason)));
                 }
                 CallState::Unknown { attempt, reason } => (attempt, reason),
             };
@@ -238,17 +293,17 @@ impl Calls {
             if checked_attempt.is_some() {
                 let reason = format!(
                     "another delivery has started a new attempt of {}",
-                    label(&call.name, &call.id)
+                    label(&call.name, call.id.as_deref())
                 );
-                return Err(self.postpone(&call, OnceError::new(reason)));
+                return Err(self.postpone(call, OnceError::new(reason)));
             }
             let Some(check) = &mut once.check else {
                 return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
             };
             match check.await {
-                Ok(value) => return Ok(self.store_result(&call, &once.format, value).await),
+                Ok(value) => return self.store_result(call, &once.format, value).await,
                 Err(error) if error.is_not_done => checked_attempt = Some(attempt),
-                Err(error) => return Err(error.into_check_error(&call.name, &call.id)),
+                Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }
     }
@@ -273,17 +328,18 @@ impl Calls {
             match check.await {
                 Ok(found) => {
                     let copy = (once.format.decode)((once.format.encode)(&found));
-                    return Ok(copy.unwrap_or(found));
+                    return copy.ok_or_else(|| self.refuse_result(call));
                 }
                 Err(error) if error.is_not_done => {}
-                Err(error) => return Err(error.into_check_error(&call.name, &call.id)),
+                Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }
         let error = OnceError::new(format!(
-            "the result of {} is missing or cannot be decoded: let a check return it, or run \
-             `inboxctl calls done {attempt} --replace --result VALUE` (--result-json if the result is not \
-             a string) with under 128 KiB, and redrive the message",
-            label(&call.name, &call.id)
+            "the result of {} is missing or cannot be decoded: let a check return it, return `()` \
+             from once_json, or run `inboxctl calls done {attempt} --replace --result VALUE` \
+             (--result-json if the result is not a string) with under 128 KiB, and redrive the \
+             message",
+            label(&call.name, call.id.as_deref())
         ));
         // The check's search may not show the result yet, so such a message is retried.
         Err(match once.check {
@@ -294,8 +350,21 @@ impl Calls {
 
     /// Makes the message fail with `error`, even if the handler catches it.
     fn postpone(&self, call: &CallAttempt, error: OnceError) -> OnceError {
-        lock(&self.postponed).insert((call.name.clone(), call.id.clone()), chain(&error));
+        lock(&self.postponed).insert(key_of(call), chain(&error));
         error
+    }
+
+    /// Makes the message fail permanently, even if the handler catches the returned error.
+    fn refuse(&self, reason: String) -> OnceError {
+        self.refusal.get_or_init(|| reason.clone());
+        OnceError::new(reason).caused_by(RetryAdvice::Never)
+    }
+
+    fn refuse_result(&self, call: &CallAttempt) -> OnceError {
+        self.refuse(format!(
+            "{} {NOT_STORED}",
+            label(&call.name, call.id.as_deref())
+        ))
     }
 
     /// Looks up the call, and records the attempt if the call may be made.
@@ -326,10 +395,10 @@ impl Calls {
     ) -> Result<T, OnceError> {
         self.timekeeper.record_call_start();
         let error = match once.send().await {
-            Ok(value) => return Ok(self.store_result(call, &once.format, value).await),
+            Ok(value) => return self.store_result(call, &once.format, value).await,
             Err(error) => error,
         };
-        let label = label(&call.name, &call.id);
+        let label = label(&call.name, call.id.as_deref());
         let failure = if error.is_not_done {
             self.end(call, None).await;
             OnceError::new(format!("the service did not act on {label}")).catchable()
@@ -339,20 +408,22 @@ impl Calls {
         Err(failure.caused_by(error.source))
     }
 
-    /// Stores a value, and returns the copy that later runs will get, or the original if they will
-    /// get none. If the database is unavailable, the handler still continues, because its message
-    /// may be able to commit.
-    async fn store_result<T>(&self, call: &CallAttempt, format: &Format<T>, value: T) -> T {
-        let result = (format.encode)(&value);
+    /// Stores a value, and returns the copy that later runs will get, or fails if they will get
+    /// none. If the database is unavailable, the handler still continues, because its message may be
+    /// able to commit.
+    async fn store_result<T>(
+        &self,
+        call: &CallAttempt,
+        format: &Format<T>,
+        value: T,
+    ) -> Result<T, OnceError> {
+        let result = (format.encode)(&value).or_missing();
         let stored = self.end(call, Some(&result)).await;
         let stored = stored.unwrap_or_else(|| result.clone());
         if stored.text != result.text && stored != CallResult::MISSING {
             tracing::warn!(name = call.name, id = call.id, "{OTHER_RESULT}");
         }
-        (format.decode)(stored).unwrap_or_else(|| {
-            tracing::warn!(name = call.name, id = call.id, "{NOT_STORED}");
-            value
-        })
+        (format.decode)(stored).ok_or_else(|| self.refuse_result(call))
     }
 
     /// Records an outcome, and returns the stored result. After a failure, [`Calls::finish`] tries
@@ -399,6 +470,11 @@ impl Drop for Running<'_> {
             self.calls.timekeeper.record_call_end(self.started_at);
         }
     }
+}
+
+fn key_of(call: &CallAttempt) -> CallKey {
+    let request = call.request.as_bytes().to_vec();
+    (call.name.clone(), call.id.clone(), request)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

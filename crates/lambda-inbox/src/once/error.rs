@@ -1,7 +1,29 @@
 //! The error that a call reports to [`once`](super::once), and the one that `once` returns.
 
 use crate::error::BoxError;
-use std::fmt;
+use lambda_inbox_connect::sources;
+use std::error::Error;
+use std::{fmt, io};
+
+const LOST: &str = "not_done was given an error after which the service may have acted: use it \
+    only for a failure to connect, a refusal or an empty search";
+
+/// The types and variants with which reqwest and the AWS SDK report a lost response or a 5xx status,
+/// as `Debug` prints them. A downcast would link these crates into every function.
+const LOST_VARIANTS: [&str; 11] = [
+    "reqwest::Error { kind: Request",
+    "reqwest::Error { kind: Body",
+    "reqwest::Error { kind: Decode",
+    "reqwest::Error { kind: Redirect",
+    "reqwest::Error { kind: Status(5",
+    "TimeoutError(TimeoutError",
+    "ResponseError(ResponseError",
+    "ConnectorError { kind: Timeout",
+    "Response { status: StatusCode(5",
+    // anyhow hides the type of its outermost error, so only these remain of reqwest's.
+    "TimedOut",
+    "HTTP status server error",
+];
 
 /// The error of a call or a check in [`once`](crate::once()).
 ///
@@ -15,17 +37,25 @@ pub struct CallError {
 
 impl CallError {
     /// Reports that the service has certainly not acted, as after HTTP status 429 or a search that
-    /// found nothing. Do not use it for a reset, a timeout or a 5xx status, after which the service
-    /// may have acted, because `once` does not inspect `reason`.
+    /// found nothing.
+    ///
+    /// If `reason` is a broken connection, a timeout or a 5xx status from `std::io`, tokio, hyper,
+    /// reqwest or the AWS SDK, the outcome stays unknown, because the service may have acted. Pass
+    /// the error itself, because neither its text nor another client's errors are recognized.
     pub fn not_done(reason: impl Into<BoxError>) -> Self {
+        let source = reason.into();
+        // A failure to connect can have a timeout or a reset as its cause.
+        if sources(&*source).any(is_lost_response) && !sources(&*source).any(is_connect_failure) {
+            return OnceError::new(LOST).caused_by(source).into();
+        }
         Self {
             is_not_done: true,
-            source: reason.into(),
+            source,
         }
     }
 
-    /// Returns whether this error came from [`not_done`](Self::not_done). Use it to test how your
-    /// code classifies a service's errors.
+    /// Returns whether this error allows the call to be repeated. Use it to test how your code
+    /// classifies a service's errors.
     ///
     /// ```
     /// # use lambda_inbox::CallError;
@@ -37,9 +67,25 @@ impl CallError {
         self.is_not_done
     }
 
-    pub(super) fn into_check_error(self, name: &str, id: &str) -> OnceError {
+    pub(super) fn into_check_error(self, name: &str, id: Option<&str>) -> OnceError {
         OnceError::new(format!("the check of {} failed", label(name, id))).caused_by(self.source)
     }
+}
+
+fn is_connect_failure(error: &(dyn Error + 'static)) -> bool {
+    let error = error.downcast_ref();
+    error.is_some_and(hyper_util::client::legacy::Error::is_connect)
+}
+
+fn is_lost_response(error: &(dyn Error + 'static)) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, TimedOut, UnexpectedEof};
+    let debug = format!("{error:?}");
+    matches!(
+        error.downcast_ref().map(io::Error::kind),
+        Some(BrokenPipe | ConnectionAborted | ConnectionReset | TimedOut | UnexpectedEof)
+    ) || error.is::<tokio::time::error::Elapsed>()
+        || error.is::<hyper::Error>()
+        || LOST_VARIANTS.iter().any(|variant| debug.contains(variant))
 }
 
 // `CallError` does not implement `Error`, because this conversion would then conflict with
@@ -72,8 +118,8 @@ impl fmt::Debug for CallError {
 /// the message is retried, or fails permanently if an operator must resolve the call.
 ///
 /// If the call or the check failed, their error is the source. A handler may catch the error of a
-/// call that returned [`CallError::not_done`], and still commit. But if the service may have acted,
-/// or if `once` has postponed the call for lack of time or of a connection, the message fails anyway.
+/// call that returned [`CallError::not_done`], and still commit. After any other error, the message
+/// fails anyway.
 #[derive(thiserror::Error)]
 #[error("{message}")]
 pub struct OnceError {
@@ -107,11 +153,10 @@ lambda_inbox_connect::debug_is_text!(OnceError);
 
 /// Names a call in an error. An ID that is too long to be stored may be a whole body, so only its
 /// start is shown.
-pub(super) fn label(name: &str, id: &str) -> String {
-    let id = if id.len() > 512 {
-        &format!("{id:.32}...")
-    } else {
-        id
-    };
-    format!("the call {name:?} for {id:?}")
+pub(super) fn label(name: &str, id: Option<&str>) -> String {
+    match id {
+        None => format!("the call {name:?}"),
+        Some(id) if id.len() > 512 => label(name, Some(&format!("{id:.32}..."))),
+        Some(id) => format!("the call {name:?} for {id:?}"),
+    }
 }

@@ -3,6 +3,7 @@
 use super::{CallError, Calls, Format, OnceError, Prepared};
 use futures_util::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
+use sqlx::PgConnection;
 use std::fmt;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 ///
 /// ```no_run
 /// use lambda_inbox::{HandlerError, Message, once_json, sqlx};
-/// # async fn buy_report(_: i64) -> std::io::Result<Report> { unimplemented!() }
+/// # async fn buy_report(_: &serde_json::Value) -> std::io::Result<Report> { unimplemented!() }
 ///
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// struct Report {
@@ -21,7 +22,8 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 /// }
 ///
 /// async fn rate(loan: &Message<i64>, tx: &mut sqlx::PgConnection) -> Result<(), HandlerError> {
-///     let report = once_json("report", loan.body, async { Ok(buy_report(loan.body).await?) }).await?;
+///     let request = serde_json::json!({ "loan": loan.body });
+///     let report = once_json(tx, "report", &request, async { Ok(buy_report(&request).await?) }).await?;
 ///     sqlx::query("UPDATE loan SET score = $1 WHERE id = $2")
 ///         .bind(report.score)
 ///         .bind(loan.body)
@@ -32,19 +34,23 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 /// ```
 ///
 /// Every run gets a copy that is decoded from the stored JSON, which can have 256 KiB. If the value
-/// cannot be stored or decoded, the run that made the call gets the original, with a warning. The
+/// cannot be stored or decoded, the call counts as made, and the message fails permanently. The
 /// last digit of a float in the copy can differ from the original.
+///
+/// If you do not need the result, return `()`, which accepts any finished call, even one whose
+/// result could not be stored.
 ///
 /// # Errors
 /// As for `once`. If a later run cannot decode the stored result, it gets the result from the
 /// [check](OnceJson::check), and never calls again. Without a check, it fails permanently, so give
 /// any field that you add to `T` a default. The error names the command that replaces the result.
 pub fn once_json<'a, T: Serialize + DeserializeOwned + Send + 'a>(
+    _tx: &'a PgConnection,
     name: &str,
-    id: impl fmt::Display,
+    request: &(impl Serialize + ?Sized),
     call: impl Future<Output = Result<T, CallError>> + Send + 'a,
 ) -> OnceJson<'a, T> {
-    OnceJson(Prepared::new(name, id, Box::pin(call), Format::JSON))
+    OnceJson(Prepared::new(name, request, Box::pin(call), Format::JSON))
 }
 
 /// A call that [`once_json`] has prepared. Set its options, and then await it.
@@ -53,6 +59,12 @@ pub fn once_json<'a, T: Serialize + DeserializeOwned + Send + 'a>(
 pub struct OnceJson<'a, T>(Prepared<'a, T>);
 
 impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
+    /// See [`Once::id`](super::Once::id).
+    pub fn id(mut self, id: impl fmt::Display) -> Self {
+        self.0.id = Some(id.to_string());
+        self
+    }
+
     /// Like [`Once::check`](super::Once::check). The check fails if it returns an empty list or map,
     /// `None` or `false`, because a search that found nothing must return [`CallError::not_done`].
     /// A wrapper such as `{"data": []}` counts as a result.

@@ -16,23 +16,25 @@ pub(crate) use self::calls::Calls;
 use self::request::Prepared;
 use self::result::Format;
 use futures_util::future::BoxFuture;
+use serde::Serialize;
+use sqlx::PgConnection;
 use std::fmt;
 use std::time::Duration;
 
 /// Calls a service that has no idempotency keys, such as a payment or email API, and returns the
-/// call's result. If the consumer has already made the call with this `name` and `id`, this returns
-/// the stored result instead. For a result that is not a string, use [`once_json`].
+/// call's result. If the message has already made the call with this `name`, this returns the
+/// stored result instead. For a result that is not a string, use [`once_json`].
 ///
 /// ```no_run
 /// use lambda_inbox::{CallError, HandlerError, Message, once, sqlx};
-/// # #[derive(serde::Deserialize)]
+/// # #[derive(serde::Deserialize, serde::Serialize)]
 /// # struct Payment { attempt_id: i64 }
 /// # async fn charge_card(_: &Payment) -> std::io::Result<String> { unimplemented!() }
 /// # async fn find_charge(_: i64) -> std::io::Result<Option<String>> { unimplemented!() }
 ///
 /// async fn pay(message: &Message<Payment>, tx: &mut sqlx::PgConnection) -> Result<(), HandlerError> {
 ///     let payment = &message.body;
-///     let charge_id = once("charge", payment.attempt_id, async { Ok(charge_card(payment).await?) })
+///     let charge_id = once(tx, "charge", payment, async { Ok(charge_card(payment).await?) })
 ///         .check(async {
 ///             let found = find_charge(payment.attempt_id).await?;
 ///             found.ok_or_else(|| CallError::not_done("no charge found"))
@@ -52,7 +54,7 @@ use std::time::Duration;
 ///
 /// | `call` returns | Meaning | `once` then |
 /// |---|---|---|
-/// | `Ok` | The service has acted. | Stores and returns the result. If it is longer than 256 KiB, later runs ask the check, or fail. |
+/// | `Ok` | The service has acted. | Stores and returns the result. If it is longer than 256 KiB, the message fails permanently. |
 /// | [`CallError::not_done`] | The service has certainly not acted. | Fails, and the next delivery calls again. |
 /// | Any other error, as from `?` | The outcome is unknown. | Fails, and later deliveries use [`check`](Once::check) or wait for an operator. |
 ///
@@ -60,9 +62,35 @@ use std::time::Duration;
 /// timeout. Send the request from within `call`, and not from a spawned task or thread, which would
 /// continue after the handler has been stopped.
 ///
-/// Give each intended effect its own `id`, such as a payment attempt or a recipient. Do not use the
-/// message's ID, which changes in a redrive, and never change a call's name or the form of its ID.
-/// Write and publish after `once`, using only its result, because a retry skips `call`.
+/// The call belongs to its message, so the inbox needs a key that a producer's resend keeps, such
+/// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls
+/// with one name, set an [`id`](Once::id). Never change a call's name.
+///
+/// `request` is everything that `call` sends. Only the hash of its JSON is stored. If the service
+/// may have acted and a retry has a different request, the message fails permanently, so keep the
+/// time, numbers from a sequence and the order of a `HashSet` out of it.
+///
+/// Write and publish after `once`, because a retry skips `call`. `once` borrows `tx`, so a call or
+/// a check that uses it does not compile:
+///
+/// ```compile_fail,E0502
+/// # use lambda_inbox::{CallError, HandlerError, once, sqlx::PgConnection};
+/// # async fn charge_and_save(_: &mut PgConnection) -> Result<String, CallError> { unimplemented!() }
+/// # async fn pay(request: &serde_json::Value, tx: &mut PgConnection) -> Result<(), HandlerError> {
+/// once(tx, "charge", request, charge_and_save(tx)).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// ```compile_fail,E0502
+/// # use lambda_inbox::{CallError, HandlerError, once, sqlx::PgConnection};
+/// # async fn charge() -> Result<String, CallError> { unimplemented!() }
+/// # async fn find_and_save(_: &mut PgConnection) -> Result<String, CallError> { unimplemented!() }
+/// # async fn pay(request: &serde_json::Value, tx: &mut PgConnection) -> Result<(), HandlerError> {
+/// once(tx, "charge", request, charge()).check(find_and_save(tx)).await?;
+/// # Ok(())
+/// # }
+/// ```
 ///
 /// Return a final answer, such as a declined card, as the result. If the outcome is unknown, or you
 /// drop the call before it has ended, the message fails even if the handler returns `Ok`. So if the
@@ -72,10 +100,12 @@ use std::time::Duration;
 /// Use `join_all`, and look at the errors only after all calls have ended:
 ///
 /// ```no_run
-/// # use lambda_inbox::{CallError, HandlerError, once};
+/// # use lambda_inbox::{CallError, HandlerError, once, sqlx::PgConnection};
 /// # async fn send(_: &str) -> Result<String, CallError> { unimplemented!() }
-/// # async fn notify(order: i64, recipients: &[String]) -> Result<(), HandlerError> {
-/// let calls = recipients.iter().map(|to| once("notice", format!("{order}/{to}"), send(to)).into_future());
+/// # async fn notify(order: i64, recipients: &[String], tx: &mut PgConnection) -> Result<(), HandlerError> {
+/// let calls = recipients.iter().map(|to| {
+///     once(tx, "notice", to, send(to)).id(format!("{order}/{to}")).into_future()
+/// });
 /// for result in futures_util::future::join_all(calls).await {
 ///     result?;
 /// }
@@ -86,9 +116,8 @@ use std::time::Duration;
 /// **Do not use `try_join!`, `try_join_all`, `try_collect`, or `?` in a loop over a buffered
 /// stream.** At the first error they drop the other calls, whose outcomes are then unknown.
 ///
-/// Give concurrent calls different IDs, because the first one's attempt postpones the second. Put a
-/// fallback to another provider inside the same call, or a retry can reach the first provider after
-/// the second has acted.
+/// Put a fallback to another provider inside the same call, or a retry can reach the first provider
+/// after the second has acted.
 ///
 /// # Postponed calls
 /// A call is postponed if too little time is left, if its attempt cannot be recorded, or if an
@@ -102,18 +131,19 @@ use std::time::Duration;
 /// directly leaves the outcome unknown.
 ///
 /// # Logs
-/// Log lines about calls have the fields `name` and `id`. A stored result is logged as "a call was
-/// skipped, and its stored result was used".
+/// Log lines about calls have the fields `name` and, if it is set, `id`. A stored result is logged
+/// as "a call was skipped, and its stored result was used".
 ///
 /// # Errors
 /// [`OnceError`], which the handler should return with `?`. `once` fails without calling if it is
 /// not awaited in the task of a handler for single messages on Postgres.
 pub fn once<'a>(
+    _tx: &'a PgConnection,
     name: &str,
-    id: impl fmt::Display,
+    request: &(impl Serialize + ?Sized),
     call: impl Future<Output = Result<String, CallError>> + Send + 'a,
 ) -> Once<'a> {
-    Once(Prepared::new(name, id, Box::pin(call), Format::TEXT))
+    Once(Prepared::new(name, request, Box::pin(call), Format::TEXT))
 }
 
 /// A call that [`once`] has prepared. Set its options, and then await it.
@@ -122,6 +152,17 @@ pub fn once<'a>(
 pub struct Once<'a>(Prepared<'a, String>);
 
 impl<'a> Once<'a> {
+    /// Identifies the call by `id` instead of the message's key. Use it if a message makes several
+    /// calls with one name, if several messages share a call, or if the key changes with a resend.
+    ///
+    /// The ID must be unique among all of the consumer's calls with this name, not only the
+    /// message's. Build it from the body, such as an order and a recipient, and never from the time
+    /// or a sequence. Adding or removing an ID, or changing its form, makes it a different call.
+    pub fn id(mut self, id: impl fmt::Display) -> Self {
+        self.0.id = Some(id.to_string());
+        self
+    }
+
     /// Sets how to ask the service about an earlier attempt whose outcome is unknown. Return the
     /// result if the service has acted, or [`CallError::not_done`] if it has not, in which case the
     /// call is made again, with a warning.
@@ -147,7 +188,7 @@ impl<'a> Once<'a> {
     }
 
     /// Lets messages with different scopes share this call and its result, as when several event
-    /// types concern the same order.
+    /// types concern the same order. The call must have an [`id`](Self::id).
     ///
     /// If the key strategy reads its scope from the message, as `scope_at`, `Custom` and `Edi` do,
     /// a message otherwise fails if another scope has recorded the call. Do not use this option if

@@ -3,6 +3,8 @@
 use super::{CallError, Format};
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::other_connections::outside;
+use lambda_inbox_store::Fingerprint;
+use serde::Serialize;
 use std::fmt;
 use std::time::Duration;
 
@@ -13,15 +15,17 @@ pub(super) const DROPPED: &str = "the call was dropped before it had ended, as b
     the call";
 
 /// A call, or a check of whether it was made.
-type Request<'a, T> = BoxFuture<'a, Result<T, CallError>>;
+type Operation<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
 /// A call that has not been made yet.
 pub(super) struct Prepared<'a, T> {
     pub(super) name: String,
-    pub(super) id: String,
-    call: Request<'a, T>,
+    pub(super) id: Option<String>,
+    /// The hash of the request, or `None` if it is not JSON. serde's error may quote the request.
+    pub(super) request: Option<Fingerprint>,
+    call: Operation<'a, T>,
     pub(super) format: Format<T>,
-    pub(super) check: Option<Request<'a, T>>,
+    pub(super) check: Option<Operation<'a, T>>,
     pub(super) check_after: Duration,
     pub(super) is_shared: bool,
 }
@@ -29,13 +33,15 @@ pub(super) struct Prepared<'a, T> {
 impl<'a, T> Prepared<'a, T> {
     pub(super) fn new(
         name: &str,
-        id: impl fmt::Display,
-        call: Request<'a, T>,
+        request: &(impl Serialize + ?Sized),
+        call: Operation<'a, T>,
         format: Format<T>,
     ) -> Self {
+        let json = serde_json::to_string(request).ok();
         Self {
             name: name.to_owned(),
-            id: id.to_string(),
+            id: None,
+            request: json.as_deref().map(Fingerprint::of_body),
             call,
             format,
             check: None,
@@ -47,7 +53,7 @@ impl<'a, T> Prepared<'a, T> {
     pub(super) async fn send(&mut self) -> Result<T, CallError> {
         let mut warning = WarnOnDrop {
             name: &self.name,
-            id: &self.id,
+            id: self.id.as_deref(),
             has_check: self.check.is_some(),
             reason: Some(DROPPED),
         };
@@ -70,7 +76,7 @@ impl<T> fmt::Debug for Prepared<'_, T> {
 
 struct WarnOnDrop<'a> {
     name: &'a str,
-    id: &'a str,
+    id: Option<&'a str>,
     has_check: bool,
     /// Why the outcome is unknown, or `None` if it is known.
     reason: Option<&'static str>,

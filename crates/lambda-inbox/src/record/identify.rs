@@ -120,6 +120,7 @@ impl Record {
             legacy: found_key.legacy,
         }));
         self.call_scope = found_key.scope_from_message;
+        self.detects_resends = found_key.detects_resends;
         Ok(found_key.weak)
     }
 

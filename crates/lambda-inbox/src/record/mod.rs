@@ -44,6 +44,8 @@ pub(crate) struct Record {
     pub(crate) entry: Option<Arc<Entry>>,
     /// The scope that owns the handler's calls of `once`. See [`FoundKey::scope_from_message`].
     pub(crate) call_scope: Option<String>,
+    /// See [`FoundKey::detects_resends`].
+    pub(crate) detects_resends: bool,
     /// A verdict that is known before the record runs, for example because it has no key. It
     /// becomes the record's verdict when the engine reaches the record, in its normal order.
     pub(crate) rejection: Option<Verdict>,
@@ -66,6 +68,7 @@ impl Record {
             probe_key: None,
             entry: None,
             call_scope: None,
+            detects_resends: false,
             rejection: None,
             existing_row: OnceLock::new(),
             verdict: OnceLock::new(),

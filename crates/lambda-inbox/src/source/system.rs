@@ -33,6 +33,12 @@ pub(crate) enum System {
 }
 
 impl System {
+    /// Returns whether a record's own id is enough to detect a producer's resend. The producer sets
+    /// that id in RabbitMQ, and a change in DynamoDB is never resent.
+    pub(crate) fn detects_resends(self) -> bool {
+        matches!(self, Self::RabbitMq | Self::DynamoDb)
+    }
+
     /// Parses the `eventSource` field of an event or a record.
     pub(crate) fn from_event_source(event_source: &str) -> Option<Self> {
         match event_source {

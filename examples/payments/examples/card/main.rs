@@ -10,6 +10,7 @@ mod transfer;
 use std::time::Duration;
 
 use client::Cards;
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{CallError, Inbox, Message, handler_fn, once};
 use payment::Payment;
 use transfer::transfer;
@@ -21,7 +22,7 @@ async fn main() -> Result<(), lambda_runtime::Error> {
     let pay = handler_fn(async move |message: &Message<Payment>, conn| {
         transfer(&message.body, conn).await?;
         let id = &message.body.payment_id;
-        once("charge", id, async { Ok(cards.charge(id).await?) })
+        once(conn, "charge", &[id], async { Ok(cards.charge(id).await?) })
             .check(async {
                 let found = cards.find(id).await?;
                 found.ok_or_else(|| CallError::not_done("the payment has no charge"))
@@ -30,5 +31,6 @@ async fn main() -> Result<(), lambda_runtime::Error> {
             .await?;
         Ok(())
     });
-    lambda_inbox::run(Inbox::from_env("payments")?.handler(pay)).await
+    let inbox = Inbox::builder_from_env("payments")?.key(JsonPointer::new("/payment_id"));
+    lambda_inbox::run(inbox.build()?.handler(pay)).await
 }

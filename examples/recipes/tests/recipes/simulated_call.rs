@@ -1,10 +1,12 @@
 //! "Testing a call" in docs/guide/testing.md, behind the simulator.
 
 use crate::create_database;
+use lambda_inbox::key::JsonPointer;
 use lambda_inbox::{Inbox, InboxEvent, InboxService, Message, handler_fn, once_json, sqlx};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_inbox_testkit::queue::{QueueConfig, Simulator};
+use serde_json::Value;
 use std::time::Duration;
 
 const SKIP_DELAY: &str =
@@ -12,11 +14,14 @@ const SKIP_DELAY: &str =
 
 /// The call never gets a response, so only `check` can complete the message.
 fn function(database: &TestDatabase) -> InProcess<InboxService, InboxEvent> {
-    let charge = handler_fn(async |order: &Message<i64>, _| {
-        let call = once_json("charge", order.body, async { Err("no response".into()) });
+    let charge = handler_fn(async |order: &Message<Value>, tx| {
+        let call = once_json(tx, "charge", &order.body, async {
+            Err("no response".into())
+        });
         Ok(call.check(async { Ok(()) }).await?)
     });
-    let inbox = Inbox::builder("sales", database.options()).build().unwrap();
+    let inbox = Inbox::builder("sales", database.options());
+    let inbox = inbox.key(JsonPointer::new("/id")).build().unwrap();
     InProcess::new(inbox.handler(charge))
 }
 
@@ -25,7 +30,7 @@ fn queue_with_an_order() -> Simulator {
         .max_receive_count(3)
         .visibility_timeout(Duration::from_secs(3600));
     let mut queue = Simulator::new(config.build().unwrap(), 1);
-    queue.send("7").unwrap();
+    queue.send(r#"{"id": 7}"#).unwrap();
     queue
 }
 

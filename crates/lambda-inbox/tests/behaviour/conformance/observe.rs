@@ -95,6 +95,7 @@ fn of_record(reading: &Reading) -> Value {
     seen["ignored"] = json!(entry.is_some() && message.is_none());
     seen["key"] = json!(entry.map(|it| [it.key.source(), it.key.id()]));
     seen["fingerprint"] = json!(entry.map(|it| hex(it.fingerprint.as_bytes())));
+    seen["detects_resends"] = json!(reading.detects_resends);
     seen["group"] = json!(reading.group.as_deref());
     seen["row_id"] = json!(reading.row_id.map(|it| it.to_string()));
     seen["parked"] = serde_json::from_str(reading.parked.as_deref().unwrap_or("null")).unwrap();

@@ -4,6 +4,7 @@ use crate::support::handler_kinds::KINDS;
 use crate::support::{MINUTE, World, ask, invoke};
 use futures_util::future::{join, join3};
 use lambda_inbox::IsolationLevel::{ReadCommitted, RepeatableRead, Serializable};
+use lambda_inbox::key::Custom;
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered};
@@ -141,13 +142,14 @@ async fn the_retry_after_a_serialization_failure_repeats_no_call_and_no_publishe
     static CALLS: AtomicU32 = AtomicU32::new(0);
     let handler = handler_fn(async |message: &Message<Value>, tx| {
         let call = async { Ok(CALLS.fetch_add(1, Relaxed).to_string()) };
-        once("order", message.message_id(), call).await?;
+        once(tx, "order", &(), call).await?;
         let queue = "arn:aws:sqs:eu-central-1:111122223333:restocked.fifo";
         outbox::publish(tx, Outgoing::text(queue, "restocked").group("stock")).await?;
         crate::support::handler_kinds::one_effect(message, tx).await
     });
     let world = world().await;
-    let inbox = world.inbox().isolation_level(Serializable);
+    let key = Custom::new(|_| Ok(("orders".to_owned(), "o-1".to_owned())));
+    let inbox = world.inbox().key(key).isolation_level(Serializable);
     let service = inbox.build().unwrap().handler(handler);
     let rival = close_gate(&world).await;
     let delivery = invoke(&service, MINUTE, new_messages(1));

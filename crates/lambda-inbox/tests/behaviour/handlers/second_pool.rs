@@ -32,13 +32,19 @@ async fn write_atomically(connection: &mut PgConnection) -> sqlx::Result<()> {
 fn service(world: &World) -> InboxService {
     let pool = PgPool::connect_lazy_with(world.database.options());
     let handler = handler_fn(async move |message: &Message<String>, tx| {
-        sqlx::query(WRITE).execute(tx).await?;
+        sqlx::query(WRITE).execute(&mut *tx).await?;
         let write = sqlx::query(WRITE).execute(&pool);
         match message.body.as_str() {
             "reads" => drop(sqlx::query("TABLE effect").execute(&pool).await?),
             "outside" => drop(outside(write).await?),
             "nested" => outside(write_atomically(&mut *pool.acquire().await?)).await?,
-            "once" => drop(once("audit", 1, async { Ok(format!("{:?}", write.await?)) }).await?),
+            "once" => drop(
+                once(tx, "audit", &(), async {
+                    Ok(format!("{:?}", write.await?))
+                })
+                .id(1)
+                .await?,
+            ),
             _ => drop(write.await?),
         }
         assert_ne!(message.body, "panics");

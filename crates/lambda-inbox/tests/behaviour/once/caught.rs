@@ -2,32 +2,33 @@
 
 use super::{failure, never};
 use crate::support::World;
-use lambda_inbox::Outcome::{Failed, Processed};
+use lambda_inbox::Outcome::{Failed, Poison, Processed};
+use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{CallError, HandlerError, once};
 use std::time::Duration;
 
-async fn leave_unknown() -> Result<(), HandlerError> {
-    let call = once("notice", "a", async { Err("reset".into()) });
+async fn leave_unknown(tx: &PgConnection) -> Result<(), HandlerError> {
+    let call = once(tx, "notice", &(), async { Err("reset".into()) }).id("a");
     call.check_after(Duration::ZERO).await.unwrap_err();
     Ok(())
 }
 
-async fn catch_and_return(result: Result<(), HandlerError>) -> Result<(), HandlerError> {
-    once("notice", "a", never()).await.unwrap_err();
-    result
+async fn catch(tx: &PgConnection) -> Result<(), HandlerError> {
+    once(tx, "notice", &(), never()).id("a").await.unwrap_err();
+    Ok(())
 }
 
 #[tokio::test]
-async fn not_done_and_an_invalid_id_can_be_caught() {
-    let work = async {
-        once("notice", "b", async { Err(CallError::not_done("429")) })
-            .await
-            .unwrap_err();
-        once("notice", " ", never()).await.unwrap_err();
-        once("notice", "\0", never()).await.unwrap_err();
-        Ok(())
-    };
-    assert_eq!(World::new().await.run(work).await.0, Processed);
+async fn not_done_can_be_caught_but_an_invalid_id_cannot() {
+    let world = World::new().await;
+    for (id, expected) in [("b", Processed), (" ", Poison), ("\0", Poison)] {
+        let work = async move |tx: &PgConnection| {
+            let call = once(tx, "notice", &(), async { Err(CallError::not_done("429")) });
+            call.id(id).await.unwrap_err();
+            Ok(())
+        };
+        assert_eq!(world.run(work).await.0, expected, "{id:?}");
+    }
 }
 
 #[tokio::test]
@@ -40,15 +41,13 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
             "{reason}"
         );
     };
-    assert_fails(world.run(leave_unknown()).await, "reset").await;
+    assert_fails(world.run(leave_unknown).await, "reset").await;
     world.age_attempts(120).await;
-    assert_fails(
-        world.run(catch_and_return(Ok(()))).await,
-        "inboxctl calls done",
-    )
-    .await;
-    let check_fails = async {
-        let call = once("notice", "a", never()).check(async { Err("status 503".into()) });
+    assert_fails(world.run(catch).await, "inboxctl calls done").await;
+    let check_fails = async move |tx: &PgConnection| {
+        let call = once(tx, "notice", &(), never())
+            .id("a")
+            .check(async { Err("status 503".into()) });
         call.await.unwrap_err();
         Ok(())
     };
@@ -57,14 +56,15 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
     world
         .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
         .await;
-    assert_fails(world.run(catch_and_return(Ok(()))).await, "is missing").await;
+    assert_fails(world.run(catch).await, "is missing").await;
 
-    let dropped = async {
+    let dropped = async move |tx: &PgConnection| {
         let started = tokio::sync::Notify::new();
-        let call = once("notice", "slow", async {
+        let call = once(tx, "notice", &(), async {
             started.notify_one();
             std::future::pending().await
-        });
+        })
+        .id("slow");
         tokio::select! {
             _ = call.into_future() => unreachable!(),
             () = started.notified() => Ok(()),
@@ -75,9 +75,13 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
 
 #[tokio::test]
 async fn an_optional_call_can_handle_its_error_itself() {
-    let work = async {
+    let work = async move |tx: &PgConnection| {
         let push = async { Err::<String, _>("reset") };
-        once("notice", "a", async { Ok(push.await.unwrap_or_default()) }).await?;
+        once(tx, "notice", &(), async {
+            Ok(push.await.unwrap_or_default())
+        })
+        .id("a")
+        .await?;
         Ok(())
     };
     assert_eq!(World::new().await.run(work).await.0, Processed);
@@ -86,7 +90,7 @@ async fn an_optional_call_can_handle_its_error_itself() {
 #[tokio::test]
 async fn an_attempt_that_may_be_running_retries_the_message_whatever_the_handler_returns() {
     let world = World::new().await;
-    world.run(leave_unknown()).await;
+    world.run(leave_unknown).await;
     for (result, expected) in [
         (Ok(()), "may be running"),
         (
@@ -95,7 +99,8 @@ async fn an_attempt_that_may_be_running_retries_the_message_whatever_the_handler
         ),
         (failure("its own retry"), "its own retry"),
     ] {
-        let (outcome, reason) = world.run(catch_and_return(result)).await;
+        let work = async move |tx: &PgConnection| catch(tx).await.and(result);
+        let (outcome, reason) = world.run(work).await;
         assert!(outcome == Failed && reason.contains(expected), "{reason}");
         assert_eq!(world.keys().await, 0);
     }
@@ -105,7 +110,7 @@ async fn an_attempt_that_may_be_running_retries_the_message_whatever_the_handler
 async fn a_call_that_cannot_be_recorded_retries_the_message() {
     let world = World::new().await;
     world.sql("DROP FUNCTION lambda_inbox.begin_call").await;
-    let (outcome, reason) = world.run(catch_and_return(Ok(()))).await;
+    let (outcome, reason) = world.run(catch).await;
     assert!(
         outcome == Failed && reason.contains("refused to record the call"),
         "{reason}"
@@ -115,10 +120,12 @@ async fn a_call_that_cannot_be_recorded_retries_the_message() {
 #[tokio::test]
 async fn a_handler_may_retry_a_postponed_call_itself() {
     let world = World::new().await;
-    let work = async {
-        leave_unknown().await?;
-        catch_and_return(Ok(())).await?;
-        let call = once("notice", "a", never()).check(async { Ok("sent".to_owned()) });
+    let work = async move |tx: &PgConnection| {
+        leave_unknown(tx).await?;
+        catch(tx).await?;
+        let call = once(tx, "notice", &(), never())
+            .id("a")
+            .check(async { Ok("sent".to_owned()) });
         call.check_after(Duration::ZERO).await?;
         Ok(())
     };
@@ -128,10 +135,10 @@ async fn a_handler_may_retry_a_postponed_call_itself() {
 #[tokio::test]
 async fn no_fallback_is_called_for_a_postponed_call() {
     let world = World::new().await;
-    world.run(leave_unknown()).await;
-    let work = async {
-        catch_and_return(Ok(())).await?;
-        once("notice", "fallback", never()).await?;
+    world.run(leave_unknown).await;
+    let work = async move |tx: &PgConnection| {
+        catch(tx).await?;
+        once(tx, "notice", &(), never()).id("fallback").await?;
         Ok(())
     };
     assert!(world.run(work).await.1.contains("may be running"));

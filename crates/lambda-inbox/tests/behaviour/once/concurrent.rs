@@ -4,16 +4,21 @@ use super::capture_log;
 use crate::support::World;
 use futures_util::future::{pending, try_join};
 use lambda_inbox::Outcome::Processed;
+use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{CallError, once};
 use tokio::sync::Notify;
 
 #[tokio::test]
 async fn a_call_that_is_no_longer_polled_does_not_block_the_others() {
     let world = World::new().await;
-    let work = async {
-        let mut stalled = once("mail", "a", async { Ok("1".to_owned()) }).into_future();
+    let work = async move |tx: &PgConnection| {
+        let mut stalled = once(tx, "mail", &(), async { Ok("1".to_owned()) })
+            .id("a")
+            .into_future();
         let _ = futures_util::poll!(&mut stalled);
-        once("mail", "b", async { Ok("2".to_owned()) }).await?;
+        once(tx, "mail", &(), async { Ok("2".to_owned()) })
+            .id("b")
+            .await?;
         stalled.await?;
         Ok(())
     };
@@ -25,19 +30,22 @@ async fn a_call_that_is_no_longer_polled_does_not_block_the_others() {
 async fn a_call_that_fails_or_is_dropped_gets_one_warning() {
     let world = World::new().await;
     let (log, _guard) = capture_log();
-    let work = async {
-        once("mail", "failed", async { Err("reset".into()) })
+    let work = async move |tx: &PgConnection| {
+        once(tx, "mail", &(), async { Err("reset".into()) })
+            .id("failed")
             .await
             .unwrap_err();
         let started = Notify::new();
-        let slow = once("mail", "slow", async {
+        let slow = once(tx, "mail", &(), async {
             started.notify_one();
             pending().await
-        });
-        let refused = once("mail", "refused", async {
+        })
+        .id("slow");
+        let refused = once(tx, "mail", &(), async {
             started.notified().await;
             Err(CallError::not_done("429"))
-        });
+        })
+        .id("refused");
         try_join(slow.into_future(), refused.into_future()).await?;
         Ok(())
     };

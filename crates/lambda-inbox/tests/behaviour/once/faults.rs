@@ -72,9 +72,9 @@ async fn a_handler_that_cancels_once_during_a_query_leaves_no_unknown_outcome() 
         // The first response is lost, so the attempt is in the table when its repetition is held.
         let _lost = (query == "begin_call").then(|| proxy.lose_reply_to(b"begin_call"));
         let hold = Arc::new(proxy.hold_before(query.as_bytes()));
-        let handler = handler_fn(async move |_: &Message<String>, _| {
+        let handler = handler_fn(async move |_: &Message<String>, tx| {
             tokio::select! {
-                _ = once("charge", "a", provider.charge("a")) => panic!("once has finished"),
+                _ = once(tx, "charge", &(),  provider.charge("a")).id("a") => panic!("once has finished"),
                 () = hold.held() => super::failure("cancelled"),
             }
         });
@@ -89,7 +89,9 @@ async fn a_handler_that_cancels_once_during_a_query_leaves_no_unknown_outcome() 
 #[tokio::test]
 async fn a_role_that_may_only_store_keys_can_call_if_it_has_a_spare_connection() {
     async fn handler(message: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
-        once("mail", &message.body, async { Ok("sent".to_owned()) }).await?;
+        once(tx, "mail", &(), async { Ok("sent".to_owned()) })
+            .id(&message.body)
+            .await?;
         store_id(message, tx).await
     }
     let world = World::new().await;
@@ -194,6 +196,6 @@ async fn a_call_that_the_database_refuses_is_neither_repeated_nor_cleaned_up() {
     let nil = "00000000-0000-0000-0000-000000000000";
     let batch = event([Record::new(nil).message_id("m")]);
     world.deliver(&service, MINUTE, batch).await.unwrap();
-    assert_eq!(world.outcomes(), [Outcome::Failed]);
+    assert_eq!(world.outcomes(), [Outcome::Poison]);
     assert_eq!(proxy.connections(), 2);
 }

@@ -4,6 +4,8 @@
 mod caught;
 mod concurrent;
 mod faults;
+mod identity;
+mod lost_responses;
 mod protocol;
 mod results;
 mod scopes;
@@ -11,6 +13,7 @@ mod time;
 
 use crate::observability::telemetry::Lines;
 use crate::support::{MINUTE, World, ask, one, store_id};
+use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{
     CallError, HandlerError, InboxBuilder, InboxService, Message, handler_fn, once,
 };
@@ -73,7 +76,7 @@ impl Provider {
         let provider = self.clone();
         let handler = handler_fn(async move |message: &Message<String>, tx| {
             let order = &message.body;
-            let mut call = once("charge", order, provider.charge(order));
+            let mut call = once(tx, "charge", order, provider.charge(order)).id(order);
             if has_check {
                 call = call.check(provider.find(order));
             }
@@ -83,6 +86,19 @@ impl Provider {
         });
         inbox.build().unwrap().text_handler(handler)
     }
+}
+
+/// An async function or closure that takes the message's transaction.
+trait Work<'a>: FnOnce(&'a PgConnection) -> Self::Future {
+    type Future: Future<Output = Result<(), HandlerError>> + Send;
+}
+
+impl<'a, F, R> Work<'a> for F
+where
+    F: FnOnce(&'a PgConnection) -> R,
+    R: Future<Output = Result<(), HandlerError>> + Send,
+{
+    type Future = R;
 }
 
 impl World {
@@ -108,12 +124,12 @@ impl World {
     /// Delivers a new message whose handler awaits `work`, and returns its outcome and reason.
     async fn run(
         &self,
-        work: impl Future<Output = Result<(), HandlerError>> + Send + 'static,
+        work: impl for<'a> Work<'a> + Send + 'static,
     ) -> (lambda_inbox::Outcome, String) {
         let work = Arc::new(Mutex::new(Some(work)));
-        let handler = handler_fn(async move |_: &Message<String>, _| {
+        let handler = handler_fn(async move |_: &Message<String>, tx| {
             let work = work.lock().unwrap().take().unwrap();
-            work.await
+            work(tx).await
         });
         self.clear().await;
         let service = self.inbox().build().unwrap().text_handler(handler);

@@ -33,7 +33,7 @@ async fn a_rerun_after_a_deadlock_a_failed_commit_or_an_error_gets_the_stored_re
     let runs = Arc::new(AtomicU32::new(0));
     let cards = provider.clone();
     let handler = handler_fn(async move |message: &Message<String>, tx| {
-        let charge_id = once("charge", 7, cards.charge("7")).await?;
+        let charge_id = once(tx, "charge", &(), cards.charge("7")).id(7).await?;
         assert_eq!(charge_id, "ch_7");
         let sql = match runs.fetch_add(1, Relaxed) {
             0 => "DO $$ BEGIN RAISE deadlock_detected; END $$",
@@ -126,7 +126,7 @@ async fn a_check_that_fails_or_is_overtaken_causes_no_call() {
         let world = Arc::new(World::new().await);
         let provider = Provider::with_faults(&[Response::NeverArrives]);
         let (cards, database) = (provider.clone(), Arc::clone(&world));
-        let handler = handler_fn(async move |_: &Message<String>, _| {
+        let handler = handler_fn(async move |_: &Message<String>, tx| {
             let check = async {
                 if !is_overtaken {
                     return Err("the search is down".into());
@@ -135,7 +135,10 @@ async fn a_check_that_fails_or_is_overtaken_causes_no_call() {
                 database.sql(replace).await;
                 Err(CallError::not_done("no such charge"))
             };
-            once("charge", "a", cards.charge("a")).check(check).await?;
+            once(tx, "charge", &(), cards.charge("a"))
+                .id("a")
+                .check(check)
+                .await?;
             Ok(())
         });
         let service = world.inbox().build().unwrap().text_handler(handler);
@@ -151,9 +154,11 @@ async fn a_check_that_fails_or_is_overtaken_causes_no_call() {
 
 #[tokio::test]
 async fn an_inner_call_that_was_not_done_does_not_repeat_the_outer_one() {
-    async fn handler(_: &Message<String>, _: &mut PgConnection) -> anyhow::Result<()> {
-        let inner = once("mail", "inner", async { Err(CallError::not_done("429")) });
-        once("charge", "outer", async { Ok(inner.await?) }).await?;
+    async fn handler(_: &Message<String>, tx: &mut PgConnection) -> anyhow::Result<()> {
+        let inner = once(tx, "mail", &(), async { Err(CallError::not_done("429")) }).id("inner");
+        once(tx, "charge", &(), async { Ok(inner.await?) })
+            .id("outer")
+            .await?;
         Ok(())
     }
     let world = World::new().await;
@@ -164,19 +169,14 @@ async fn an_inner_call_that_was_not_done_does_not_repeat_the_outer_one() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_result_that_cannot_be_stored_is_not_logged() {
-    async fn handler(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
-        let (result, expected) = match message.body.as_str() {
-            "fits" => ("é".repeat(256), "é".repeat(256)),
-            "long" => {
-                let text = "SECRETé".repeat(32 * 1024) + "x";
-                (text.clone(), text)
-            }
-            _ => ("SECRET\0".to_owned(), "SECRET\0".to_owned()),
+    async fn handler(message: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        let result = match message.body.as_str() {
+            "fits" => "é".repeat(256),
+            "long" => "SECRETé".repeat(32 * 1024) + "x",
+            _ => "SECRET\0".to_owned(),
         };
-        assert_eq!(
-            once("mail", &message.body, async { Ok(result) }).await?,
-            expected
-        );
+        let call = once(tx, "mail", "SECRET", async { Ok(result.clone()) });
+        assert_eq!(call.id(&message.body).await?, result);
         Ok(())
     }
     let world = World::new().await;
@@ -185,7 +185,7 @@ async fn a_result_that_cannot_be_stored_is_not_logged() {
     let _log = lambda_inbox_testkit::log::capture(subscriber.finish());
     let service = world.inbox().build().unwrap().text_handler(handler);
     let answer = world.deliver(&service, MINUTE, many(["fits", "long", "nul"]));
-    assert_eq!(answer.await, Ok(vec![]));
+    assert_eq!(answer.await, Ok(vec!["long".to_owned()]));
     assert!(
         world
             .calls()
@@ -193,7 +193,7 @@ async fn a_result_that_cannot_be_stored_is_not_logged() {
             .ends_with(r#"é long= nul="SECRET\u0000""#)
     );
     let log = lines.text();
-    assert_eq!(log.matches("cannot be stored").count(), 1, "{log}");
+    assert!(log.contains("cannot be stored"), "{log}");
     assert!(
         !log.contains("SECRET") && !log.contains("HAPPENS AGAIN"),
         "{log}"
@@ -202,15 +202,12 @@ async fn a_result_that_cannot_be_stored_is_not_logged() {
 
 #[tokio::test]
 async fn once_fails_before_the_call_where_it_cannot_keep_its_promise() {
-    async fn bulk(_: &[Message<u32>], _: &mut PgConnection) -> Result<(), BulkError> {
-        once("charge", 1, never()).await?;
+    async fn bulk(_: &[Message<u32>], tx: &mut PgConnection) -> Result<(), BulkError> {
+        once(tx, "charge", &(), never()).id(1).await.unwrap_err();
         Ok(())
     }
-    async fn single(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
-        match message.body.as_str() {
-            "spawned" => tokio::spawn(once("charge", 1, never()).into_future()).await??,
-            id => once("charge", id, never()).await?,
-        };
+    async fn single(message: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        once(tx, "charge", &(), never()).id(&message.body).await?;
         Ok(())
     }
     let world = World::new().await;
@@ -220,13 +217,14 @@ async fn once_fails_before_the_call_where_it_cannot_keep_its_promise() {
             .await
             .unwrap();
         let (outcome, reason) = world.only_report();
-        assert!(outcome == Failed && reason.contains(fix), "{reason}");
+        assert!(outcome == Poison && reason.contains(fix), "{reason}");
     };
     let bulk = world.inbox().build().unwrap().bulk_handler(bulk);
     let single = world.inbox().build().unwrap().text_handler(single);
     fails_with(&bulk, "1", "use a handler for single messages").await;
-    fails_with(&single, "spawned", "not in a spawned task").await;
-    fails_with(&single, "spawned", "InProcess").await;
+    let connection = world.admin().await;
+    let outside = once(&connection, "charge", &(), never()).await.unwrap_err();
+    assert!(outside.to_string().contains("InProcess"), "{outside}");
     fails_with(
         &single,
         &"é".repeat(257),
@@ -270,12 +268,12 @@ async fn concurrent_calls_share_one_spare_connection_and_do_not_hold_it() {
     let world = World::new().await;
     let proxy = world.proxy().await;
     let all_calling = Arc::new(tokio::sync::Barrier::new(4));
-    let handler = handler_fn(async move |message: &Message<String>, _| {
+    let handler = handler_fn(async move |message: &Message<String>, tx| {
         let call = async {
             all_calling.wait().await;
             Ok(String::new())
         };
-        once("mail", &message.body, call).await?;
+        once(tx, "mail", &(), call).id(&message.body).await?;
         Ok(())
     });
     let inbox = world.inbox_behind(&proxy).connections(4).build().unwrap();

@@ -3,7 +3,8 @@
 use super::{capture_log, never};
 use crate::support::World;
 use lambda_inbox::Outcome::{Failed, Poison, Processed};
-use lambda_inbox::{CallError, once, once_json};
+use lambda_inbox::sqlx::PgConnection;
+use lambda_inbox::{CallError, HandlerError, once, once_json};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -18,23 +19,43 @@ struct Report {
     text: String,
 }
 
+async fn lose_response(tx: &PgConnection) -> Result<(), HandlerError> {
+    let call = once(tx, "charge", &(), async { Err("reset".into()) }).id(1);
+    Ok(call.check_after(Duration::ZERO).await.map(drop)?)
+}
+
 #[tokio::test]
 async fn every_run_gets_long_text_a_struct_or_nothing() {
     let world = World::new().await;
     let (log, _guard) = capture_log();
-    let work = async {
+    let work = async move |tx: &PgConnection| {
         for text in ["x".repeat(512), "x".repeat(513), "é".repeat(LIMIT / 2)] {
-            assert!(once("text", text.len(), async { Ok(text.clone()) }).await? == text);
-            assert!(once("text", text.len(), never()).await? == text);
+            assert!(
+                once(tx, "text", &(), async { Ok(text.clone()) })
+                    .id(text.len())
+                    .await?
+                    == text
+            );
+            assert!(once(tx, "text", &(), never()).id(text.len()).await? == text);
         }
         let report = Report {
             score: u64::MAX,
             text: "SECRET\0".repeat(5000),
         };
-        assert!(once_json("report", 1, async { Ok(report.clone()) }).await? == report);
-        assert!(once_json("report", 1, never::<Report>()).await? == report);
-        once_json("mail", 1, async { Ok(()) }).await?;
-        Ok(once_json("mail", 1, never()).await?)
+        assert!(
+            once_json(tx, "report", &(), async { Ok(report.clone()) })
+                .id(1)
+                .await?
+                == report
+        );
+        assert!(
+            once_json(tx, "report", &(), never::<Report>())
+                .id(1)
+                .await?
+                == report
+        );
+        once_json(tx, "mail", &(), async { Ok(()) }).id(1).await?;
+        Ok(once_json(tx, "mail", &(), never()).id(1).await?)
     };
     assert_eq!(world.run(work).await.0, Processed);
     let log = log.text();
@@ -53,10 +74,12 @@ async fn every_run_gets_long_text_a_struct_or_nothing() {
 
 #[tokio::test]
 async fn a_check_returns_the_calls_type() {
-    let work = async {
-        let lost = once_json::<[u8; 1]>("report", 1, async { Err("reset".into()) });
+    let work = async move |tx: &PgConnection| {
+        let lost = once_json::<[u8; 1]>(tx, "report", &(), async { Err("reset".into()) }).id(1);
         lost.check_after(Duration::ZERO).await.unwrap_err();
-        let checked = once_json("report", 1, never()).check(async { Ok([7]) });
+        let checked = once_json(tx, "report", &(), never())
+            .id(1)
+            .check(async { Ok([7]) });
         assert_eq!(checked.check_after(Duration::ZERO).await?, [7]);
         Ok(())
     };
@@ -66,20 +89,30 @@ async fn a_check_returns_the_calls_type() {
 }
 
 #[tokio::test]
-async fn a_value_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_names_the_repair() {
-    async fn check<T: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static>(
-        value: T,
-        repaired: &str,
-    ) {
+async fn a_value_that_cannot_be_stored_fails_the_first_run_and_a_later_run_names_the_repair() {
+    async fn check<T: Serialize + DeserializeOwned + Send + 'static>(value: T, repaired: &str) {
         let world = World::new().await;
         let (log, _guard) = capture_log();
-        let first = async move {
-            assert!(once_json("report", 1, async { Ok(value.clone()) }).await? == value);
+        let first = async move |tx: &PgConnection| {
+            let call = once_json(tx, "report", &(), async { Ok(value) });
+            assert!(call.id(1).await.is_err());
             Ok(())
         };
-        assert_eq!(world.run(first).await.0, Processed);
-        let replay = async || Ok(once_json("report", 1, never::<T>()).await.map(drop)?);
-        let (outcome, reason) = world.run(replay()).await;
+        let (outcome, reason) = world.run(first).await;
+        assert!(
+            outcome == Poison && reason.contains("was made, but"),
+            "{reason}"
+        );
+        let ignores =
+            async |tx: &PgConnection| Ok(once_json(tx, "report", &(), never::<()>()).id(1).await?);
+        assert_eq!(world.run(ignores).await.0, Processed);
+        let replay = async |tx: &PgConnection| {
+            Ok(once_json(tx, "report", &(), never::<T>())
+                .id(1)
+                .await
+                .map(drop)?)
+        };
+        let (outcome, reason) = world.run(replay).await;
         assert_eq!(outcome, Poison);
         assert!(
             reason.starts_with("the result of the call \"report\" for \"1\""),
@@ -91,9 +124,8 @@ async fn a_value_that_cannot_be_stored_reaches_the_first_run_and_a_later_run_nam
                 "SELECT id FROM lambda_inbox.replace_result('{attempt}', '{repaired}', true)"
             ))
             .await;
-        assert_eq!(world.run(replay()).await.0, Processed);
+        assert_eq!(world.run(replay).await.0, Processed);
         let log = log.text();
-        assert_eq!(log.matches("cannot be stored as").count(), 1);
         assert!(
             !log.contains("SECRET") && !log.contains("acted twice"),
             "{log}"
@@ -115,8 +147,8 @@ async fn an_earlier_result_stays_and_gets_a_warning() {
             .await;
         Ok("later".to_owned())
     };
-    let work = async {
-        assert_eq!(once("charge", 1, call).await?, "earlier");
+    let work = async move |tx: &PgConnection| {
+        assert_eq!(once(tx, "charge", &(), call).id(1).await?, "earlier");
         Ok(())
     };
     assert_eq!(world.run(work).await.0, Processed);
@@ -124,43 +156,51 @@ async fn an_earlier_result_stays_and_gets_a_warning() {
 }
 
 #[tokio::test]
-async fn text_above_the_limit_reaches_the_run_that_has_it() {
-    let work = async {
-        let text = "x".repeat(LIMIT + 1);
-        assert!(once("label", "called", async { Ok(text.clone()) }).await? == text);
-        let checked = once("label", "called", never()).check(async { Ok(text.clone()) });
-        assert!(checked.await? == text);
-        let lost = once("label", "found", async { Err("reset".into()) });
-        lost.check_after(Duration::ZERO).await.unwrap_err();
-        let checked = once("label", "found", never()).check(async { Ok(text.clone()) });
-        assert!(checked.check_after(Duration::ZERO).await? == text);
-        Ok(())
-    };
+async fn text_above_the_limit_fails_the_run_whose_call_or_check_would_store_it() {
     let world = World::new().await;
-    assert_eq!(world.run(work).await.0, Processed);
-    let replay = async { Ok(once("label", "called", never()).await.map(drop)?) };
-    let (outcome, reason) = world.run(replay).await;
-    assert!(
-        outcome == Poison && reason.contains("is missing"),
-        "{reason}"
-    );
+    let long = async || Ok("x".repeat(LIMIT + 1));
+    let called = async move |tx: &PgConnection| {
+        Ok(once(tx, "label", &(), long())
+            .id("called")
+            .await
+            .map(drop)?)
+    };
+    let found = async move |tx: &PgConnection| {
+        lose_response(tx).await.unwrap_err();
+        let checked = once(tx, "charge", &(), never()).id(1).check(long());
+        Ok(checked.check_after(Duration::ZERO).await.map(drop)?)
+    };
+    for (outcome, reason) in [world.run(called).await, world.run(found).await] {
+        assert!(
+            outcome == Poison && reason.contains("at most 256 KiB"),
+            "{reason}"
+        );
+    }
+    assert_eq!(world.calls().await, "1= called=");
 }
 
 #[tokio::test]
 async fn text_is_never_mistaken_for_json() {
     let world = World::new().await;
-    let work = async {
+    let work = async move |tx: &PgConnection| {
         for text in ["42", "\"42\"", "null", "", "a\0b"] {
-            once("label", text.len(), async { Ok(text.to_owned()) }).await?;
-            let stored: Value = once_json("label", text.len(), never()).await?;
-            assert_eq!(stored, once("label", text.len(), never()).await?);
+            once(tx, "label", &(), async { Ok(text.to_owned()) })
+                .id(text.len())
+                .await?;
+            let stored: Value = once_json(tx, "label", &(), never()).id(text.len()).await?;
+            assert_eq!(
+                stored,
+                once(tx, "label", &(), never()).id(text.len()).await?
+            );
             assert!(stored.is_string());
         }
-        assert_eq!(once("label", 3, never()).await?, "a\0b");
-        once_json("code", 1, async { Ok("A-7".to_owned()) }).await?;
-        assert_eq!(once("code", 1, never()).await?, "A-7");
-        once_json("code", 2, async { Ok([7]) }).await?;
-        Ok(once("code", 2, never()).await.map(drop)?)
+        assert_eq!(once(tx, "label", &(), never()).id(3).await?, "a\0b");
+        once_json(tx, "code", &(), async { Ok("A-7".to_owned()) })
+            .id(1)
+            .await?;
+        assert_eq!(once(tx, "code", &(), never()).id(1).await?, "A-7");
+        once_json(tx, "code", &(), async { Ok([7]) }).id(2).await?;
+        Ok(once(tx, "code", &(), never()).id(2).await.map(drop)?)
     };
     let (outcome, reason) = world.run(work).await;
     assert!(
@@ -175,9 +215,9 @@ async fn a_result_without_a_kind_is_read_as_the_handler_says() {
     world
         .sql("SELECT lambda_inbox.end_call('payments', 'rate', '1', gen_random_uuid(), '42')")
         .await;
-    let work = async {
-        assert_eq!(once("rate", 1, never()).await?, "42");
-        assert_eq!(once_json("rate", 1, never::<u8>()).await?, 42);
+    let work = async move |tx: &PgConnection| {
+        assert_eq!(once(tx, "rate", &(), never()).id(1).await?, "42");
+        assert_eq!(once_json(tx, "rate", &(), never::<u8>()).id(1).await?, 42);
         Ok(())
     };
     assert_eq!(world.run(work).await.0, Processed);
@@ -186,14 +226,17 @@ async fn a_result_without_a_kind_is_read_as_the_handler_says() {
 #[tokio::test]
 async fn a_missing_result_only_satisfies_a_call_that_returns_nothing() {
     let world = World::new().await;
-    let lost = once("mail", 1, async { Err("reset".into()) }).check_after(Duration::ZERO);
-    world.run(async { Ok(lost.await.map(drop)?) }).await;
+    world.run(lose_response).await;
     world
         .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
         .await;
-    let nothing = async { Ok(once_json("mail", 1, never::<()>()).await?) };
+    let nothing = async move |tx: &PgConnection| {
+        Ok(once_json(tx, "charge", &(), never::<()>()).id(1).await?)
+    };
     assert_eq!(world.run(nothing).await.0, Processed);
-    let text = async { Ok(once("mail", 1, never()).await.map(drop)?) };
+    let text = async move |tx: &PgConnection| {
+        Ok(once(tx, "charge", &(), never()).id(1).await.map(drop)?)
+    };
     assert_eq!(world.run(text).await.0, Poison);
 }
 
@@ -201,11 +244,11 @@ async fn a_missing_result_only_satisfies_a_call_that_returns_nothing() {
 async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_again() {
     let long = || vec!["x".repeat(LIMIT)];
     let world = World::new().await;
-    let first = async move {
-        let call = once_json("label", 1, async { Ok(long()) });
+    let first = async move |tx: &PgConnection| {
+        let call = once_json(tx, "label", &(), async { Ok(long()) }).id(1);
         Ok(call.check(never()).await.map(drop)?)
     };
-    assert_eq!(world.run(first).await.0, Processed);
+    assert_eq!(world.run(first).await.0, Poison);
     for (found, outcome, expected) in [
         (
             Err(CallError::not_done("no label")),
@@ -215,8 +258,10 @@ async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_a
         (Err("status 503".into()), Failed, "status 503"),
         (Ok(long()), Processed, ""),
     ] {
-        let replay = async move {
-            let call = once_json("label", 1, never()).check(async { found });
+        let replay = async move |tx: &PgConnection| {
+            let call = once_json(tx, "label", &(), never())
+                .id(1)
+                .check(async { found });
             assert!(call.await? == long());
             Ok(())
         };
@@ -230,21 +275,27 @@ async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_a
 #[tokio::test]
 async fn a_check_that_returns_an_empty_search_fails() {
     let world = World::new().await;
-    let lost = once("charge", 1, async { Err("reset".into()) }).check_after(Duration::ZERO);
-    world.run(async { Ok(lost.await.map(drop)?) }).await;
+    world.run(lose_response).await;
     for nothing in [json!([]), json!({}), json!(null), json!(false)] {
-        let call = once_json("charge", 1, never()).check(async { Ok(nothing) });
-        let (outcome, reason) = world
-            .run(async { Ok(call.check_after(Duration::ZERO).await.map(drop)?) })
-            .await;
+        let work = async move |tx: &PgConnection| {
+            let call = once_json(tx, "charge", &(), never())
+                .id(1)
+                .check(async { Ok(nothing) });
+            Ok(call.check_after(Duration::ZERO).await.map(drop)?)
+        };
+        let (outcome, reason) = world.run(work).await;
         assert!(
             outcome == Failed && reason.contains("CallError::not_done"),
             "{reason}"
         );
         assert_eq!(world.calls().await, "1=?");
     }
-    let call = once_json("charge", 1, never()).check(async { Ok(()) });
-    let work = async { Ok(call.check_after(Duration::ZERO).await?) };
+    let work = async |tx: &PgConnection| {
+        let call = once_json(tx, "charge", &(), never())
+            .id(1)
+            .check(async { Ok(()) });
+        Ok(call.check_after(Duration::ZERO).await?)
+    };
     assert_eq!(world.run(work).await.0, Processed);
 }
 
@@ -253,13 +304,14 @@ async fn the_warnings_say_what_happens_to_a_call_with_a_check() {
     let world = World::new().await;
     let (log, _guard) = capture_log();
     for (response, outcome) in [(Err("reset".into()), Failed), (Ok([2]), Processed)] {
-        let call = once_json("charge", 1, async { response })
-            .check(async { Err(CallError::not_done("no charge")) })
-            .check_after(Duration::ZERO);
-        assert_eq!(
-            world.run(async { Ok(call.await.map(drop)?) }).await.0,
-            outcome
-        );
+        let work = async move |tx: &PgConnection| {
+            let call = once_json(tx, "charge", &(), async { response })
+                .id(1)
+                .check(async { Err(CallError::not_done("no charge")) })
+                .check_after(Duration::ZERO);
+            Ok(call.await.map(drop)?)
+        };
+        assert_eq!(world.run(work).await.0, outcome);
     }
     let log = log.text();
     for (text, count) in [

@@ -15,14 +15,16 @@ fn by_shop() -> KeyStrategy {
 /// Delivers a message whose handler books a pickup for parcel 5. The body has the handler's
 /// instructions, and the shop whose pickup it expects.
 async fn deliver(world: &World, key: KeyStrategy, body: Value) -> (Outcome, String) {
-    let handler = handler_fn(async |message: &Message<Value>, _| {
+    let handler = handler_fn(async |message: &Message<Value>, tx| {
         let body = &message.body;
         let shop = body["shop"].as_str().unwrap();
         let book = async {
             body.get("is_lost")
                 .map_or(Ok(shop.to_owned()), |_| Err("reset".into()))
         };
-        let mut call = once("pickup", 5, book).check(async { Ok(shop.to_owned()) });
+        let mut call = once(tx, "pickup", &(), book)
+            .id(5)
+            .check(async { Ok(shop.to_owned()) });
         if body.get("is_shared").is_some() {
             call = call.shared();
         }

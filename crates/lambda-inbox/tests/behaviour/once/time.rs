@@ -19,14 +19,16 @@ async fn take(percent: u32) {
 }
 
 /// A body lists how long the handler works before its calls, and then how long each call takes.
-async fn handler(message: &Message<Vec<u32>>, _: &mut PgConnection) -> Result<(), HandlerError> {
+async fn handler(message: &Message<Vec<u32>>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     take(message.body[0]).await;
     for (number, &percent) in message.body[1..].iter().enumerate() {
         let call = async {
             take(percent).await;
             Ok("ok".to_owned())
         };
-        once("call", format!("{}.{number}", message.message_id()), call).await?;
+        once(tx, "call", &(), call)
+            .id(format!("{}.{number}", message.message_id()))
+            .await?;
     }
     Ok(())
 }
@@ -66,17 +68,17 @@ async fn a_handler_is_still_stopped_before_its_call_and_then_makes_none() {
 #[tokio::test]
 async fn a_loop_that_catches_each_error_is_retried_until_it_has_made_all_calls() {
     let world = World::new().await;
-    let notify = async || {
+    let notify = async move |tx: &PgConnection| {
         for recipient in ["a", "b"] {
             let call = async {
                 take(40).await;
                 Ok("ok".to_owned())
             };
-            let _ = once("notice", recipient, call).await;
+            let _ = once(tx, "notice", &(), call).id(recipient).await;
         }
         Ok(())
     };
-    let deliveries = async { [world.run(notify()).await.0, world.run(notify()).await.0] };
+    let deliveries = async { [world.run(notify).await.0, world.run(notify).await.0] };
     assert_eq!(with_a_still_clock(deliveries).await, [Failed, Processed]);
     assert_eq!(world.calls().await, "a=ok b=ok");
 }
@@ -119,13 +121,13 @@ async fn a_call_that_never_ends_is_stopped_at_the_end_of_handler_time() {
 #[tokio::test]
 async fn a_call_is_not_made_if_recording_it_has_used_up_its_time() {
     let world = World::new().await;
-    let work = async {
+    let work = async move |tx: &PgConnection| {
         let first = async {
             take(20).await;
             Ok("ok".to_owned())
         };
-        once("call", "a", first).await?;
-        let second = once("call", "b", super::never()).into_future();
+        once(tx, "call", &(), first).id("a").await?;
+        let second = once(tx, "call", &(), super::never()).id("b").into_future();
         tokio::join!(second, advance(MINUTE / 2)).0?;
         Ok(())
     };
@@ -143,7 +145,7 @@ async fn a_query_without_a_response_is_repeated_after_half_of_a_short_timeout() 
     let hold = Arc::new(proxy.hold_before(b"end_call"));
     let handler = handler_fn(async move |_: &Message<String>, tx| {
         take_in_transaction(Duration::ZERO, tx).await?;
-        let call = once("call", "a", async { Ok("ok".to_owned()) });
+        let call = once(tx, "call", &(), async { Ok("ok".to_owned()) }).id("a");
         let wait = async {
             hold.held().await;
             advance(TIMEOUT.mul_f64(0.51)).await;

@@ -254,9 +254,11 @@ async fn the_results_of_version_32_are_replayed_and_its_unknown_calls_are_not_re
 }
 
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
-    async fn replay(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+    async fn replay(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
-        let result = once("charge", id, async { Ok("repeated".into()) }).await?;
+        let result = once(tx, "charge", &order.body, async { Ok("repeated".into()) })
+            .id(id)
+            .await?;
         if order.body["result"] != result {
             return Err(format!("the result is {result:?}").into());
         }
@@ -299,15 +301,19 @@ async fn the_long_results_of_version_32_are_replayed() {
 }
 
 async fn long_results_are_replayed(dump: &str) {
-    async fn replay(order: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
+    async fn replay(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
         let times = usize::try_from(order.body["times"].as_u64().unwrap()).unwrap();
         let part = &order.body["result"];
         if order.body["json"] == true {
-            let list: Vec<Value> = once_json("report", id, async { Ok(vec![]) }).await?;
+            let list: Vec<Value> = once_json(tx, "report", &order.body, async { Ok(vec![]) })
+                .id(id)
+                .await?;
             assert_eq!(list, vec![part.clone(); times]);
         } else {
-            let text = once("report", id, async { Ok("repeated".into()) }).await?;
+            let text = once(tx, "report", &order.body, async { Ok("repeated".into()) })
+                .id(id)
+                .await?;
             assert_eq!(text, part.as_str().unwrap().repeat(times));
         }
         Ok(())
