@@ -1879,9 +1879,11 @@ BEGIN
     END IF;
 END $$;
 
+-- calls_of_message() is only slower without this index. So we don't build it on a table of more than 32 MB, where it would block calls
+-- for long enough to lose their results. docs/upgrading.md has the statement that builds it concurrently.
 DO $$
 BEGIN
-    IF to_regclass('lambda_inbox.inbox_call_message') IS NULL THEN
+    IF to_regclass('lambda_inbox.inbox_call_message') IS NULL AND pg_relation_size('lambda_inbox.inbox_call') <= 32 * 1024 * 1024 THEN
         CREATE INDEX inbox_call_message ON lambda_inbox.inbox_call (message_id) WHERE message_id IS NOT NULL;
     END IF;
 END $$;

@@ -11,8 +11,8 @@ use lambda_inbox::{
     BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message, OutboxIds, once, once_json,
 };
 use serde::Deserialize;
-use serde_json::Value;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 use std::time::UNIX_EPOCH;
 use tower::ServiceExt;
 
@@ -51,9 +51,11 @@ async fn check_and_publish(
 async fn charge(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     let id = order.body["id"].as_str().ok_or("the order has no ID")?;
     let result = order.body["result"].as_str().ok_or("the response was lost");
-    once(tx, "charge", &order.body, async { Ok(result?.to_owned()) })
-        .id(id)
-        .await?;
+    once(tx, "charge", &json!({ "id": order.body["id"] }), async {
+        Ok(result?.to_owned())
+    })
+    .id(id)
+    .await?;
     Ok(())
 }
 
@@ -63,16 +65,18 @@ async fn report(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), Han
     let times = usize::deserialize(&order.body["times"])?;
     let result = &order.body["result"];
     if order.body["json"] == true {
-        once_json(tx, "report", &order.body, async {
+        once_json(tx, "report", &json!({ "id": order.body["id"] }), async {
             Ok(vec![result.clone(); times])
         })
         .id(id)
         .await?;
     } else {
         let text = String::deserialize(result)?.repeat(times);
-        once(tx, "report", &order.body, async { Ok(text) })
-            .id(id)
-            .await?;
+        once(tx, "report", &json!({ "id": order.body["id"] }), async {
+            Ok(text)
+        })
+        .id(id)
+        .await?;
     }
     Ok(())
 }

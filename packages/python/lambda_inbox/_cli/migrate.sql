@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 33. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 34. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -38,7 +38,9 @@ WITH inbox AS (
     SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
     FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
     WHERE pronamespace = schema AND signature IN (
-        'begin_call(text, text, text, uuid, double precision, uuid, text)',
+        'accept_call(uuid, text)',
+        'begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text)',
+        'calls_of_message(text, integer)',
         'check_consumer(text, text, text, text[])',
         'check_prune(text[], text)',
         'claim(text, text, text, timestamp with time zone, text, interval)',
@@ -46,7 +48,7 @@ WITH inbox AS (
         'claim_set(text, jsonb, interval, interval)',
         'commit_in_two_phases()',
         'delete_results(text[], timestamp with time zone, boolean, integer, text)',
-        'end_call(text, text, text, uuid, bytea, text, text)',
+        'end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean)',
         'failed_before(text, uuid[])',
         'find_unsent(text, text)',
         'flush()',
@@ -61,7 +63,7 @@ WITH inbox AS (
         'last_commit(text)',
         'let_only_the_inbox_commit(regclass)',
         'limit_statement_time(integer, boolean)',
-        'lock_call(text, text, text)',
+        'lock_call(text, text, text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
         'look_up(text, text, text, bytea)',
@@ -108,7 +110,10 @@ WITH inbox AS (
         'watch_locks(boolean)',
         'why_unsendable(text, text, jsonb, text, integer, integer)',
         -- The migration drops these, which only their owner can do.
+        'begin_call(text, text, text, uuid, double precision, uuid, text)',
+        'end_call(text, text, text, uuid, bytea, text, text)',
         'find_attempt(text, text, text)',
+        'lock_call(text, text, text)',
         'prune_calls(text[], timestamp with time zone, integer)',
         'prune_results(text[], timestamp with time zone, integer)')
     UNION ALL
@@ -177,7 +182,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 33 THEN
+IF found_version > 34 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -190,7 +195,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{begin_call, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
+    our_functions name[] := '{accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -235,13 +240,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 33 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 34 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 33) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 34) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -985,6 +990,29 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
+-- Version 34 added these columns.
+DO $_______________________________________________________________$
+BEGIN
+    IF to_regclass('"lambda_inbox".inbox_call') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_call') AND attname = 'request_hash') THEN
+        ALTER TABLE "lambda_inbox".inbox_call
+            ADD request_hash bytea,
+            ADD message_source text COLLATE "C",
+            ADD message_id text COLLATE "C",
+            ADD has_written boolean NOT NULL DEFAULT false;
+    END IF;
+END $_______________________________________________________________$;
+
+-- Version 34 added columns to this function's result, which CREATE OR REPLACE cannot do.
+DO $_______________________________________________________________$
+BEGIN
+    IF EXISTS (
+        SELECT FROM pg_proc WHERE oid = to_regprocedure('"lambda_inbox".unknown_calls(text, uuid, integer)') AND 'message_id' <> ALL (proargnames)
+    ) THEN
+        DROP FUNCTION "lambda_inbox".unknown_calls(text, uuid, integer);
+    END IF;
+END $_______________________________________________________________$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $_______________________________________________________________$
 DECLARE
@@ -1000,7 +1028,10 @@ BEGIN
             'take_due(text, bigint)',
             -- These now have more arguments. A call that omits the optional ones would be ambiguous if both signatures existed.
             'begin_call(text, text, text, uuid, float8, uuid)',
+            'begin_call(text, text, text, uuid, float8, uuid, text)',
             'end_call(text, text, text, uuid, bytea)',
+            'end_call(text, text, text, uuid, bytea, text, text)',
+            'lock_call(text, text, text)',
             'replace_result(uuid, text, boolean, text)',
             'resolve_call(uuid, boolean, text)'
         ]) AS signature
@@ -2085,6 +2116,13 @@ BEGIN
             result_kind text,
             -- The scope of the message's key, such as a tenant. It is null unless the key strategy reads it from the message.
             scope text COLLATE "C",
+            -- The fingerprint of the call's request. A record without one matches any request.
+            request_hash bytea,
+            -- The key of the message that made the call. Both columns are null if a release before 0.3 made it.
+            message_source text COLLATE "C",
+            message_id text COLLATE "C",
+            -- Whether the call or its check wrote in the message's transaction. A retry would skip that write, so it must fail.
+            has_written boolean NOT NULL DEFAULT false,
             PRIMARY KEY (id, name, consumer)
         ) WITH (autovacuum_vacuum_scale_factor = 0.02, autovacuum_analyze_scale_factor = 0.02);
         CREATE INDEX inbox_call_attempt ON "lambda_inbox".inbox_call (attempt) WHERE result IS NULL;
@@ -2093,13 +2131,25 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
+-- calls_of_message() is only slower without this index. So we don't build it on a table of more than 32 MB, where it would block calls
+-- for long enough to lose their results. docs/upgrading.md has the statement that builds it concurrently.
+DO $_______________________________________________________________$
+BEGIN
+    IF to_regclass('"lambda_inbox".inbox_call_message') IS NULL AND pg_relation_size('"lambda_inbox".inbox_call') <= 32 * 1024 * 1024 THEN
+        CREATE INDEX inbox_call_message ON "lambda_inbox".inbox_call (message_id) WHERE message_id IS NOT NULL;
+    END IF;
+END $_______________________________________________________________$;
+
 -- The first step of begin_call() and end_call(). It validates the caller and the arguments, locks the call, and makes the COMMIT wait
 -- for the disk and the synchronous standbys. It returns the ID as it is stored.
-CREATE OR REPLACE FUNCTION "lambda_inbox".lock_call(consumer text, name text, id text) RETURNS text
+--
+-- If `id` is null, the call belongs to its message, and the ID is `key:SOURCE#MESSAGE_ID`. A # in the source is escaped, so that
+-- different keys never give the same ID. This format must never change, because stored calls are found by it.
+CREATE OR REPLACE FUNCTION "lambda_inbox".lock_call(consumer text, name text, id text, message_source text, message_id text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
 DECLARE
     caller name := coalesce(nullif(current_setting('role'), 'none')::name, session_user);
-    call_id text := "lambda_inbox".stored_id(id);
+    call_id text := "lambda_inbox".stored_id(coalesce(id, message_id));
 BEGIN
     IF NOT has_table_privilege(caller, '"lambda_inbox".inbox', 'INSERT')
         AND has_table_privilege(caller, to_regclass('"lambda_inbox".inbox_by_time'), 'INSERT') IS NOT TRUE
@@ -2109,8 +2159,8 @@ BEGIN
     ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
         RAISE active_sql_transaction USING MESSAGE = 'a call cannot be recorded in a transaction that has already written, such as '
             'the message''s, because a rollback would erase the record: once needs a second connection, such as a spare one in a pool';
-    ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512)
-        IS NOT TRUE
+    ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512
+        AND (id IS NOT NULL OR octet_length(message_source) <= 512)) IS NOT TRUE
     THEN
         RAISE invalid_parameter_value USING MESSAGE =
             'a call needs a name of 1 to 128 bytes and an ID of 1 to 512 bytes, such as ''charge'' and the order''s ID';
@@ -2118,6 +2168,9 @@ BEGIN
     ELSIF call_id LIKE '%000000000000%' AND call_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE invalid_parameter_value USING MESSAGE =
             'the call''s ID is an all-zero UUID, which does not tell calls apart: let the producer set a real ID';
+    END IF;
+    IF id IS NULL THEN
+        call_id := format('key:%s#%s', replace(replace(message_source, '%', '%25'), '#', '%23'), call_id);
     END IF;
     -- A row lock is not enough. If a caller gives up on begin_call(), its end_call() must wait for an INSERT that it cannot see yet.
     PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', '"lambda_inbox".inbox_call', consumer, name, call_id), 0));
@@ -2127,19 +2180,23 @@ END $_______________________________________________________________$;
 
 -- Decides whether the caller may make a call, and if so, records `attempt`. `replaces` is an earlier attempt for which `check` has
 -- reported that the service did not act. A caller that has no time for a call passes a null `attempt`, and one that shares the call
--- with other scopes passes a null `scope`. Returns JSON with a `state`:
+-- with other scopes passes a null `scope`. The last three arguments fill the columns with the same names.
+--
+-- Returns JSON with a `state`:
 --
 --   call         The attempt is recorded. Make the call once this query has committed.
 --   done         The call has a `result` of the given `kind`. An operator needs its `attempt` to replace that result.
 --   retry        The call must not be made now, for the given `reason`.
 --   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`.
 --   other_scope  The record belongs to another scope. Fail permanently with the `reason`.
+--   refused      The request has changed, or the call has written. Fail permanently with the `reason`, and don't ask `check`.
 CREATE OR REPLACE FUNCTION "lambda_inbox".begin_call(
-    consumer text, name text, id text, attempt uuid, check_after_seconds float8, replaces uuid, scope text DEFAULT NULL
+    consumer text, name text, id text, attempt uuid, check_after_seconds float8, replaces uuid, scope text DEFAULT NULL,
+    request_hash bytea DEFAULT NULL, message_source text DEFAULT NULL, message_id text DEFAULT NULL
 ) RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
 #variable_conflict use_column
 DECLARE
-    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+    call_id text := "lambda_inbox".lock_call($1, $2, $3, $9, $10);
     label text := format('the call %s for %s', to_json($2), to_json(call_id));
     stored record;
     seconds_left float8;
@@ -2154,6 +2211,17 @@ BEGIN
             '%s was recorded for the scope %s, but this message has the scope %s, so the call was not made: if the scopes are tenants, '
             'put the tenant in the call''s ID as docs/guide/calling-services.md describes, and if they share the call on purpose, enable '
             'its option `shared`', label, to_json(stored.scope), to_json($7)));
+    ELSIF stored.has_written OR stored.request_hash <> $8 THEN
+        RETURN json_build_object('state', 'refused', 'reason', label || CASE
+            WHEN stored.has_written THEN ' or its check has written in the message''s transaction, which a retry would skip: move '
+                'that write after once, or into inbox.outside. '
+            ELSE ' was not made, because an earlier attempt had a different request: keep values that change between retries, such as '
+                'the time or a number from a sequence, out of the request. '
+        END || format(CASE
+            WHEN stored.result IS NOT NULL THEN 'To continue with the earlier result, run `inboxctl calls accept %1$s`'
+            ELSE 'That attempt may have acted, so find out. If it has not, run `inboxctl calls not-done %1$s`, or else '
+                '`inboxctl calls done %1$s --result VALUE` and `inboxctl calls accept %1$s`'
+        END, stored.attempt) || ', and redrive the message');
     ELSIF stored.result IS NOT NULL THEN
         UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
         RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt);
@@ -2174,9 +2242,10 @@ BEGIN
         RETURN json_build_object('state', 'retry', 'reason', format(
             '%s was not started, because it might not finish before the function''s timeout', label));
     END IF;
-    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5, $7)
-    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5, scope = $7
+    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope, request_hash, message_source, message_id)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5, $7, $8, $9, "lambda_inbox".stored_id($10))
+    ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5, scope = $7,
+        request_hash = $8, message_source = $9, message_id = excluded.message_id
     -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
     WHERE inbox_call.attempt = stored.attempt;
     IF NOT FOUND THEN
@@ -2188,18 +2257,24 @@ END $_______________________________________________________________$;
 -- Stores a call's result, which is UTF-8, and returns JSON with the stored `result` and its `kind`. The first result stays. A result
 -- that cannot be stored is recorded as missing, because the service has still acted. A null result means that the service has not
 -- acted, and deletes the attempt.
+--
+-- `has_written` records that the call or its check wrote in the message's transaction. With a null result, the outcome then stays as it is.
 CREATE OR REPLACE FUNCTION "lambda_inbox".end_call(
-    consumer text, name text, id text, attempt uuid, result bytea, kind text DEFAULT NULL, scope text DEFAULT NULL
+    consumer text, name text, id text, attempt uuid, result bytea, kind text DEFAULT NULL, scope text DEFAULT NULL,
+    request_hash bytea DEFAULT NULL, message_source text DEFAULT NULL, message_id text DEFAULT NULL, has_written boolean DEFAULT false
 ) RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
 #variable_conflict use_column
 DECLARE
-    call_id text := "lambda_inbox".lock_call($1, $2, $3);
+    call_id text := "lambda_inbox".lock_call($1, $2, $3, $9, $10);
     new_result text;
     new_kind text := $6;
     stored record;
 BEGIN
     IF $6 NOT IN ('text', 'json', 'missing') THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text, json or missing';
+    ELSIF $5 IS NULL AND $11 THEN
+        UPDATE "lambda_inbox".inbox_call SET has_written = true WHERE (id, name, consumer) = (call_id, $2, $1) AND (scope <> $7) IS NOT TRUE;
+        RETURN json_build_object('result', NULL);
     ELSIF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
@@ -2215,10 +2290,13 @@ BEGIN
         new_kind := 'missing';
     END IF;
     -- A late result counts even if its attempt has been replaced or deleted, unless another scope has recorded the call since.
-    INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, result_kind, scope)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, new_result, clock_timestamp(), new_kind, $7)
+    INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, result_kind, scope,
+        request_hash, message_source, message_id, has_written)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, new_result, clock_timestamp(), new_kind, $7, $8, $9, "lambda_inbox".stored_id($10), $11)
     ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, new_result), used_at = excluded.used_at,
-        result_kind = CASE WHEN c.result IS NULL THEN new_kind ELSE c.result_kind END
+        result_kind = CASE WHEN c.result IS NULL THEN new_kind ELSE c.result_kind END,
+        request_hash = CASE WHEN c.result IS NULL THEN coalesce($8, c.request_hash) ELSE c.request_hash END,
+        has_written = c.has_written OR $11
     WHERE (c.scope <> $7) IS NOT TRUE
     RETURNING c.result, c.result_kind INTO stored;
     IF NOT FOUND THEN
@@ -2230,20 +2308,39 @@ END $_______________________________________________________________$;
 -- Lists the calls that have no result, by consumer and oldest first. The first two arguments are optional filters. A call may still be
 -- running before its `running_until`.
 CREATE OR REPLACE FUNCTION "lambda_inbox".unknown_calls(only_consumer text DEFAULT NULL, only_attempt uuid DEFAULT NULL, max_rows integer DEFAULT 1000)
-RETURNS TABLE (consumer text, name text, id text, attempt uuid, started_at timestamptz, running_until timestamptz)
+RETURNS TABLE (
+    consumer text, name text, id text, attempt uuid, started_at timestamptz, running_until timestamptz, message_source text, message_id text
+)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $_______________________________________________________________$
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'listing calls requires the DELETE privilege on the table inbox, which the prune''s role has';
     END IF;
-    RETURN QUERY SELECT c.consumer, c.name, c.id, c.attempt, c.started_at, c.started_at + make_interval(secs => c.check_after_seconds)
+    RETURN QUERY SELECT c.consumer, c.name, c.id, c.attempt, c.started_at, c.started_at + make_interval(secs => c.check_after_seconds),
+        c.message_source, c.message_id
     FROM (
         (SELECT * FROM "lambda_inbox".inbox_call AS c WHERE $2 IS NULL AND c.result IS NULL AND ($1 IS NULL OR c.consumer = $1)
         ORDER BY c.consumer, c.started_at LIMIT $3)
         UNION ALL
         SELECT * FROM "lambda_inbox".inbox_call AS c WHERE c.attempt = $2 AND c.result IS NULL AND (c.consumer = $1) IS NOT FALSE
     ) AS c;
+END $_______________________________________________________________$;
+
+-- Lists up to `max_rows` calls that messages with this ID have made, oldest first, and without their results. The `outcome` is 'done',
+-- 'running' or 'unknown'.
+CREATE OR REPLACE FUNCTION "lambda_inbox".calls_of_message(only_message_id text, max_rows integer)
+RETURNS TABLE (consumer text, message_source text, name text, id text, attempt uuid, started_at timestamptz, outcome text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $_______________________________________________________________$
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'listing calls requires the DELETE privilege on the table inbox, which the prune''s role has';
+    END IF;
+    RETURN QUERY SELECT c.consumer, c.message_source, c.name, c.id, c.attempt, c.started_at, CASE
+        WHEN c.result IS NOT NULL THEN 'done'
+        WHEN now() < c.started_at + make_interval(secs => c.check_after_seconds) THEN 'running'
+        ELSE 'unknown' END
+    FROM "lambda_inbox".inbox_call AS c WHERE c.message_id = "lambda_inbox".stored_id($1) ORDER BY c.started_at LIMIT $2;
 END $_______________________________________________________________$;
 
 -- Records what an operator has found out about an attempt. If the service has acted, pass true, the result and its kind ('text' or
@@ -2311,6 +2408,26 @@ BEGIN
         WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
         RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at;
     END LOOP;
+    PERFORM "lambda_inbox".flush();
+END $_______________________________________________________________$;
+
+-- Lets retries use the result of a call whose request has changed, or that has written. Returns the call, or no row if there is none.
+-- A call without a result is rejected, because its check would search for the new request, find nothing, and call again.
+-- Like replace_result(), this reads the whole table.
+CREATE OR REPLACE FUNCTION "lambda_inbox".accept_call(only_attempt uuid, only_consumer text DEFAULT NULL)
+RETURNS TABLE (consumer text, name text, id text, attempt uuid, started_at timestamptz, message_source text, message_id text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $_______________________________________________________________$
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
+    ELSIF EXISTS (SELECT FROM "lambda_inbox".unknown_calls(only_consumer, only_attempt)) THEN
+        RAISE no_data_found USING MESSAGE = format(
+            'the attempt %1$s has no result: find out whether the service has acted, and run `inboxctl calls done %1$s --result VALUE` '
+            'or `inboxctl calls not-done %1$s`', only_attempt);
+    END IF;
+    RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET request_hash = NULL, has_written = false, used_at = clock_timestamp()
+    WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE
+    RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id;
     PERFORM "lambda_inbox".flush();
 END $_______________________________________________________________$;
 
@@ -3019,12 +3136,14 @@ END $_______________________________________________________________$;
 -- runs with its caller's privileges, checks its caller, or is listed in docs/SECURITY.md. The role scripts grant EXECUTE on claim(),
 -- claim_message() and the other functions that consumers call.
 GRANT EXECUTE ON FUNCTION
-    "lambda_inbox".begin_call(text, text, text, uuid, double precision, uuid, text),
+    "lambda_inbox".accept_call(uuid, text),
+    "lambda_inbox".begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text),
+    "lambda_inbox".calls_of_message(text, integer),
     "lambda_inbox".check_consumer(text, text, text, text[]),
     "lambda_inbox".check_prune(text[], text),
     "lambda_inbox".claim_set(text, jsonb, interval, interval),
     "lambda_inbox".delete_results(text[], timestamp with time zone, boolean, integer, text),
-    "lambda_inbox".end_call(text, text, text, uuid, bytea, text, text),
+    "lambda_inbox".end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean),
     "lambda_inbox".failed_before(text, uuid[]),
     "lambda_inbox".find_unsent(text, text),
     "lambda_inbox".flush(),
@@ -3169,7 +3288,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (33, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (34, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -3182,7 +3301,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 33 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 34 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -3302,5 +3421,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 33) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 34) AS version_after;
 COMMIT;

@@ -23,6 +23,8 @@ const VERSION_26: &str = include_str!("../../formats/26.sql");
 const VERSION_27: &str = include_str!("../../formats/27.sql");
 const VERSION_28: &str = include_str!("../../formats/28.sql");
 const VERSION_32: &str = include_str!("../../formats/32.sql");
+const VERSION_33: &str = include_str!("../../formats/33.sql");
+const VERSION_34: &str = include_str!("../../formats/34.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 9] = [
     "inbox",
@@ -97,6 +99,16 @@ async fn a_database_of_version_32_opens_whole() {
 }
 
 #[tokio::test]
+async fn a_database_of_version_33_opens_whole() {
+    opens_whole(VERSION_33, &TABLES).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_34_opens_whole() {
+    opens_whole(VERSION_34, &TABLES).await;
+}
+
+#[tokio::test]
 async fn each_record_that_version_10_has_kept_runs_once() {
     each_record_runs_once(&World::on(restore(VERSION_10).await).await, &[]).await;
 }
@@ -139,6 +151,11 @@ async fn each_record_that_version_28_has_kept_runs_once_and_in_order() {
 #[tokio::test]
 async fn each_record_that_version_32_has_kept_runs_once_and_in_order() {
     each_record_runs_once_and_in_order(VERSION_32).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_34_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_34).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -194,6 +211,11 @@ async fn what_version_28_has_published_is_sent_in_order_and_keeps_its_ids() {
 #[tokio::test]
 async fn what_version_32_has_published_is_sent_in_order_and_keeps_its_ids() {
     published_messages_keep_their_order_and_ids(VERSION_32).await;
+}
+
+#[tokio::test]
+async fn what_version_34_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_34).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
@@ -253,12 +275,19 @@ async fn the_results_of_version_32_are_replayed_and_its_unknown_calls_are_not_re
     results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_32).await;
 }
 
+#[tokio::test]
+async fn the_results_of_version_34_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_34).await;
+}
+
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
     async fn replay(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
-        let result = once(tx, "charge", &order.body, async { Ok("repeated".into()) })
-            .id(id)
-            .await?;
+        let result = once(tx, "charge", &json!({ "id": order.body["id"] }), async {
+            Ok("repeated".into())
+        })
+        .id(id)
+        .await?;
         if order.body["result"] != result {
             return Err(format!("the result is {result:?}").into());
         }
@@ -300,20 +329,30 @@ async fn the_long_results_of_version_32_are_replayed() {
     long_results_are_replayed(VERSION_32).await;
 }
 
+#[tokio::test]
+async fn the_long_results_of_version_34_are_replayed() {
+    long_results_are_replayed(VERSION_34).await;
+}
+
 async fn long_results_are_replayed(dump: &str) {
     async fn replay(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
         let times = usize::try_from(order.body["times"].as_u64().unwrap()).unwrap();
         let part = &order.body["result"];
         if order.body["json"] == true {
-            let list: Vec<Value> = once_json(tx, "report", &order.body, async { Ok(vec![]) })
+            let list: Vec<Value> =
+                once_json(tx, "report", &json!({ "id": order.body["id"] }), async {
+                    Ok(vec![])
+                })
                 .id(id)
                 .await?;
             assert_eq!(list, vec![part.clone(); times]);
         } else {
-            let text = once(tx, "report", &order.body, async { Ok("repeated".into()) })
-                .id(id)
-                .await?;
+            let text = once(tx, "report", &json!({ "id": order.body["id"] }), async {
+                Ok("repeated".into())
+            })
+            .id(id)
+            .await?;
             assert_eq!(text, part.as_str().unwrap().repeat(times));
         }
         Ok(())
