@@ -18,6 +18,10 @@ const HASHES: &[(i64, &str)] = &[
         33,
         "1abd1c33dfd3915c4cfc69fadbc5db86dbf1207366e03b7fb69d335d33471e41",
     ),
+    (
+        34,
+        "fb6cf8b142c7fe69e42a3cdd4cdb206e0068a75c864b342668a9c4943686b75d",
+    ),
 ];
 
 /// The schema version of the last release, whose functions keep running during a deployment.
