@@ -43,7 +43,11 @@ class Migrate(unittest.TestCase):
         states = [(0, ""), *((dump.stem.split("-")[0], dump.read_text()) for dump in sorted(FORMATS.glob("*.sql")))]
         for version, sql in states:
             shapes = set()
-            first = f"were up to date: version {LATEST_VERSION}." if int(version) == LATEST_VERSION else f"went from version {version} to {LATEST_VERSION}."
+            first = (
+                f"were up to date: version {LATEST_VERSION}."
+                if int(version) == LATEST_VERSION
+                else f"went from version {version} to {LATEST_VERSION}."
+            )
             for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
                 with self.subTest(way, version=version):
                     database = self.database(sql)
