@@ -116,6 +116,15 @@ class Checks(SideBySide):
             self.assert_back(ledger, ours, [], **setup)
 
     @for_each
+    def test_a_function_with_several_databases_checks_each_of_them(self, like):
+        ledger, mailer = self.deploy(like, "ledger", "mailer")
+        for database in ledger.database, self.new_database():
+            setup = {"url": database.url, "options": BY_ID}
+            self.assert_back(ledger, [copy_for("ledger", "e-1")], [], **setup)
+            taken = copy_for("mailer", "e-1")
+            self.assert_back(mailer, [taken], [taken], **setup)
+
+    @for_each
     def test_a_refused_duplicate_holds_up_only_its_own_group(self, like):
         for form in "short", "released":
             ledger, mailer = self.deploy(like, "ledger", "mailer")

@@ -21,10 +21,11 @@ const EVERY_MS = 600_000;
 const ownNames = new Set();
 
 /**
- * When each check is due, and its last result. `unknown` means that it has failed. While it is `blocked`, no message may run.
- * @type {Map<string, { due: number, standing: 'unknown' | 'passed' | 'blocked' }>}
+ * When each check is due, and its last result. `unknown` means that it has failed. While it is `blocked`, no message may run. Each inbox,
+ * identified by its settings, has its own checks, because inboxes with one name may use different databases.
+ * @type {WeakMap<object, Map<string, { due: number, standing: 'unknown' | 'passed' | 'blocked' }>>}
  */
-const lastChecks = new Map();
+const checksByInbox = new WeakMap();
 
 const NO_ACCESS = 'the SQL function check_consumer is missing, or the role may not execute it: run `npx --no-install lambda-inbox migrate`';
 
@@ -48,9 +49,11 @@ function accessSql() {
  * @param {string} [access] The result of `accessSql`, if an earlier query of this invocation has included it.
  */
 async function checkDeployment(invocation, messages, access) {
-  const { consumer, log } = invocation;
+  const { consumer, log, settings } = invocation;
   const reader = readerSql(invocation, messages[0]);
   if (!reader) return;
+  const lastChecks = checksByInbox.get(settings) ?? new Map();
+  checksByInbox.set(settings, lastChecks);
   const { due = 0, standing = 'unknown' } = lastChecks.get(reader) ?? {};
   const mustPass = standing === 'blocked' || messages.some(mayShareKey);
   if (Date.now() < due && (standing === 'passed' || !mustPass)) {

@@ -10,6 +10,7 @@ import json
 import time
 from contextlib import suppress
 from typing import Any, Literal, NoReturn
+from weakref import WeakKeyDictionary
 
 from ..batch.invocation import Invocation
 from ..batch.report import _count, write_metrics
@@ -17,9 +18,10 @@ from ..ground.driver import _execute, _first
 from ..ground.errors import Outage
 from ..ground.sql import _literal, _schema
 from ..record.messages import Message
+from ..settings import Settings
 from .look_up import count_outage, may_share_key, query_with_retry, reader_sql
 
-# How often a process asks, for each consumer and queue, in seconds.
+# How often a process asks, for each inbox and queue, in seconds.
 EVERY = 600
 
 NOW = "CAST(extract(epoch FROM now()) AS text)"
@@ -31,7 +33,8 @@ NO_ACCESS = "the SQL function check_consumer is missing, or the role may not exe
 
 # When each check is due, and its last result. "unknown" means that it has failed. While it is "blocked", no message may run.
 # The time is the wall clock's, which goes on while the environment is frozen.
-_last_checks: dict[str, tuple[float, Literal["unknown", "passed", "blocked"]]] = {}
+# Each inbox has its own checks, because inboxes with one name may use different databases.
+_checks_by_inbox: WeakKeyDictionary[Settings, dict[str, tuple[float, Literal["unknown", "passed", "blocked"]]]] = WeakKeyDictionary()
 
 
 async def check_deployment(invocation: Invocation, messages: list[Message]) -> None:
@@ -39,13 +42,14 @@ async def check_deployment(invocation: Invocation, messages: list[Message]) -> N
     no message can run safely, or if it fails and the batch depends on it."""
     if not (reader := reader_sql(invocation, messages[0])):
         return
-    due, standing = _last_checks.get(reader, (0, "unknown"))
+    last_checks = _checks_by_inbox.setdefault(invocation.settings, {})
+    due, standing = last_checks.get(reader, (0, "unknown"))
     if time.time() < due and (standing == "passed" or not _must_pass(standing, messages)):
         # On a stream, a duplicate may be the work of another function. That check has its own rate limit.
         has_skipped = messages[0].item and any(it.state.is_done for it in messages)
-        if not has_skipped or time.time() < _last_checks.get(f"{reader} skipped", (0, standing))[0]:
+        if not has_skipped or time.time() < last_checks.get(f"{reader} skipped", (0, standing))[0]:
             return
-        _last_checks[f"{reader} skipped"] = time.time() + EVERY, standing
+        last_checks[f"{reader} skipped"] = time.time() + EVERY, standing
     must_pass = _must_pass(standing, messages)
     try:
         findings = await _query_findings(invocation, reader, must_pass)
@@ -54,9 +58,9 @@ async def check_deployment(invocation: Invocation, messages: list[Message]) -> N
             raise
         findings = None
     if findings is None:
-        _last_checks[reader] = time.time() + EVERY, "unknown"
+        last_checks[reader] = time.time() + EVERY, "unknown"
         return
-    _last_checks[reader] = time.time() + EVERY, "blocked" if "outage" in findings else "passed"
+    last_checks[reader] = time.time() + EVERY, "blocked" if "outage" in findings else "passed"
     for metric, warning in findings.get("warnings", {}).items():
         invocation.log("warn", warning)
         _count(invocation.consumer, [metric])
