@@ -7,8 +7,10 @@ from functools import partial
 import asyncpg
 import psycopg
 import psycopg2
+import psycopg2.pool
 from psycopg.adapt import Dumper
 from psycopg.sql import SQL
+from psycopg_pool import ConnectionPool
 from python.existing import Existing, put, run
 from python.short_clients import Django
 from sqlalchemy import create_engine, text
@@ -111,6 +113,16 @@ class NewSessions(Existing):
 
         for db in self.clients():
             self.assertEqual(self.sessions_of_two(db, handler), 1)
+
+    def test_a_function_that_borrows_from_psycopgs_pool_keeps_its_session(self):
+        with ConnectionPool(self.database.url, min_size=1, max_size=1, timeout=5) as pool:
+            self.assertEqual(self.sessions_of_two(pool.getconn, lambda _, tx: run(tx, SESSION) or run(tx, LASTING[0])), 1)
+
+    def test_a_function_that_exhausts_psycopg2s_pool_is_told_to_pass_the_pool(self):
+        pool = psycopg2.pool.SimpleConnectionPool(1, 1, self.database.url)
+        self.addCleanup(pool.closeall)
+        with self.assertRaisesRegex(TypeError, "call create_inbox with the pool itself"):
+            self.handle(pool.getconn, lambda _, tx: run(tx, LASTING[0]), record("1"), record("2"))
 
     def test_a_lock_closes_the_connection_if_sqlalchemy_runs_the_transaction_itself(self):
         def handler(message, tx):

@@ -97,7 +97,15 @@ class Connecting(Client):
             self._connections.discard(connection)
 
     async def _make(self) -> Any:
-        made, self._peeked = self._connect() if self._peeked is None else self._peeked, None
+        try:
+            made, self._peeked = self._connect() if self._peeked is None else self._peeked, None
+        except Exception as error:
+            if not is_a(error, "psycopg2", "PoolError"):
+                raise
+            raise Unusable(
+                f"the function passed to create_inbox takes connections from a pool ({error}), but the inbox cannot return those that it "
+                "closes: call create_inbox with the pool itself"
+            ) from error
         if is_asynchronous(made) != self.is_async:
             if inspect.iscoroutine(made):
                 made.close()
@@ -116,7 +124,8 @@ class Connecting(Client):
 
     def _link(self, connection: Any) -> Link:
         link = link_of(connection, self._keep)
-        link.is_unpooled = True
+        # If the function has borrowed it from psycopg's pool, closing it would take one of the pool's places for good.
+        link.is_unpooled = getattr(connection, "_pool", None) is None
         return link
 
     def _keep(self, connection: Any, is_usable: bool) -> None:
