@@ -36,9 +36,6 @@ const REPEATED: &str = "a call is made again, because its check found nothing";
 
 const IN_BULK: &str = "once does not work in a bulk handler: use a handler for single messages";
 
-const NOT_JSON: &str = "its request cannot be converted to JSON: use only strings or numbers as \
-    the keys of a map";
-
 const NEEDS_KEY: &str = "the message's key changes if the producer sends it again, which would \
     repeat the call: use a key from the body, such as `.key(JsonPointer::new(\"/id\"))`, or give \
     the call an `.id(..)` from the body";
@@ -213,7 +210,7 @@ impl Calls {
     /// Returns a new attempt of the call, or the reason why the handler must not make it.
     fn new_attempt<T>(&self, once: &Prepared<'_, T>) -> Result<CallAttempt, &'static str> {
         let message = self.message.clone().ok_or(IN_BULK)?;
-        let request = once.request.clone().ok_or(NOT_JSON)?;
+        let request = once.request.clone()?;
         let scope = match once.id {
             Some(_) => self.scope.clone().filter(|_| !once.is_shared),
             None if once.is_shared => return Err(SHARED_WITHOUT_ID),

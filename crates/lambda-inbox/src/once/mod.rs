@@ -66,9 +66,10 @@ use std::time::Duration;
 /// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls
 /// with one name, set an [`id`](Once::id). Never change a call's name.
 ///
-/// `request` is everything that `call` sends. Only the hash of its JSON is stored. If the service
-/// may have acted and a retry has a different request, the message fails permanently, so keep the
-/// time, numbers from a sequence and the order of a `HashSet` out of it.
+/// `request` is everything that `call` sends, as a struct, a map or a list. Only the hash of its
+/// JSON is stored. If the service may have acted and a retry has a different request, the message
+/// fails permanently. So take a reference from the body and not from a sequence, and keep the time
+/// and the order of a `HashSet` out of the request.
 ///
 /// Write and publish after `once`, because a retry skips `call`. `once` borrows `tx`, so a call or
 /// a check that uses it does not compile:
@@ -104,7 +105,7 @@ use std::time::Duration;
 /// # async fn send(_: &str) -> Result<String, CallError> { unimplemented!() }
 /// # async fn notify(order: i64, recipients: &[String], tx: &mut PgConnection) -> Result<(), HandlerError> {
 /// let calls = recipients.iter().map(|to| {
-///     once(tx, "notice", to, send(to)).id(format!("{order}/{to}")).into_future()
+///     once(tx, "notice", &[to], send(to)).id(format!("{order}/{to}")).into_future()
 /// });
 /// for result in futures_util::future::join_all(calls).await {
 ///     result?;

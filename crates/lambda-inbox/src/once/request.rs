@@ -14,6 +14,13 @@ pub(super) const DROPPED: &str = "the call was dropped before it had ended, as b
     select!, a timeout or a panic: await concurrent calls with join_all, and put a timeout inside \
     the call";
 
+const NOT_JSON: &str = "its request cannot be converted to JSON: use only strings or numbers as \
+    the keys of a map";
+
+const OLD_FORM: &str = "its request must be a struct, a map or a list: pass the request, and keep \
+    the old ID as `.id(..)`, as in `once(tx, name, &request, call).id(id)`. docs/upgrading.md says \
+    when a call may drop it";
+
 /// A call, or a check of whether it was made.
 type Operation<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
@@ -21,8 +28,8 @@ type Operation<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 pub(super) struct Prepared<'a, T> {
     pub(super) name: String,
     pub(super) id: Option<String>,
-    /// The hash of the request, or `None` if it is not JSON. serde's error may quote the request.
-    pub(super) request: Option<Fingerprint>,
+    /// The hash of the request, or the reason why it is refused.
+    pub(super) request: Result<Fingerprint, &'static str>,
     call: Operation<'a, T>,
     pub(super) format: Format<T>,
     pub(super) check: Option<Operation<'a, T>>,
@@ -37,11 +44,10 @@ impl<'a, T> Prepared<'a, T> {
         call: Operation<'a, T>,
         format: Format<T>,
     ) -> Self {
-        let json = serde_json::to_string(request).ok();
         Self {
             name: name.to_owned(),
             id: None,
-            request: json.as_deref().map(Fingerprint::of_body),
+            request: hash_of(request),
             call,
             format,
             check: None,
@@ -63,6 +69,16 @@ impl<'a, T> Prepared<'a, T> {
         warning.reason = is_unknown.then_some("the call failed");
         result
     }
+}
+
+fn hash_of(request: &(impl Serialize + ?Sized)) -> Result<Fingerprint, &'static str> {
+    // serde's error is not reported, because it may quote the request.
+    let json = serde_json::to_string(request).or(Err(NOT_JSON))?;
+    // A string or a number is probably the ID that 0.2.0 took here, whose records would be missed.
+    if !json.starts_with(['{', '[']) && json != "null" {
+        return Err(OLD_FORM);
+    }
+    Ok(Fingerprint::of_body(&json))
 }
 
 impl<T> fmt::Debug for Prepared<'_, T> {

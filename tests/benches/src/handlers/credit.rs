@@ -26,7 +26,7 @@ pub(super) async fn one_after_a_call(
     connection: &mut PgConnection,
 ) -> Result<(), HandlerError> {
     let call = async { Ok("charge-id".to_owned()) };
-    once(connection, "charge", &message.body.account, call)
+    once(connection, "charge", &[&message.body.account], call)
         .id(message.message_id())
         .await?;
     one(message, connection).await

@@ -135,12 +135,16 @@ async fn a_usage_error_fails_the_message_before_any_call_even_if_it_is_caught() 
     for (case, remedy) in [
         ("key", "use a key from the body"),
         ("shared", "add `.id(..)`"),
+        ("text", "keep the old ID as `.id(..)`"),
+        ("number", "keep the old ID as `.id(..)`"),
         ("request", "the keys of a map"),
     ] {
         let work = async move |tx: &PgConnection| {
             let call = match case {
                 "key" => once(tx, "pickup", &[1], never()),
                 "shared" => once(tx, "pickup", &[1], never()).shared(),
+                "text" => once(tx, "pickup", "parcel-5", never()),
+                "number" => once(tx, "pickup", &5, never()),
                 _ => once(tx, "pickup", &BTreeMap::from([([1], 2)]), never()).id(1),
             };
             call.await.unwrap_err();

@@ -76,7 +76,7 @@ impl Provider {
         let provider = self.clone();
         let handler = handler_fn(async move |message: &Message<String>, tx| {
             let order = &message.body;
-            let mut call = once(tx, "charge", order, provider.charge(order)).id(order);
+            let mut call = once(tx, "charge", &[order], provider.charge(order)).id(order);
             if has_check {
                 call = call.check(provider.find(order));
             }

@@ -175,7 +175,7 @@ async fn a_result_that_cannot_be_stored_is_not_logged() {
             "long" => "SECRETé".repeat(32 * 1024) + "x",
             _ => "SECRET\0".to_owned(),
         };
-        let call = once(tx, "mail", "SECRET", async { Ok(result.clone()) });
+        let call = once(tx, "mail", &["SECRET"], async { Ok(result.clone()) });
         assert_eq!(call.id(&message.body).await?, result);
         Ok(())
     }
