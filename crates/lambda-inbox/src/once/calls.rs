@@ -189,6 +189,11 @@ impl Calls {
     /// Returns the call's stored result, or makes the call if that is safe.
     pub(super) async fn run<T>(&self, mut once: Prepared<'_, T>) -> Result<T, OnceError> {
         let label = label(&once.name, once.id.as_deref());
+        // The message cannot commit, and this call may be a fallback for one that was made.
+        if let Some(reason) = self.refusal.get() {
+            let reason = format!("{label} was not made, because its message has failed: {reason}");
+            return Err(self.refuse(reason));
+        }
         let call = self
             .new_attempt(&once)
             .map_err(|reason| self.refuse(format!("{label} was not made, because {reason}")))?;

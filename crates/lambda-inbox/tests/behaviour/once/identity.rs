@@ -93,6 +93,24 @@ async fn the_request_may_change_only_if_the_service_has_not_acted() {
 }
 
 #[tokio::test]
+async fn a_fallback_is_not_called_after_a_refusal() {
+    let world = World::new().await;
+    let first = async |tx: &PgConnection| book(tx, "[2]", Ok("first")).await;
+    assert_eq!(send(&world, "north", first).await.0, Failed);
+    let heavier = async |tx: &PgConnection| {
+        once(tx, "pickup", &[3], never()).await.unwrap_err();
+        once(tx, "courier", &[3], async { Ok("second".to_owned()) }).await?;
+        Ok(())
+    };
+    let (outcome, reason) = send(&world, "north", heavier).await;
+    assert!(
+        outcome == Poison && reason.contains("a different request"),
+        "{reason}"
+    );
+    assert_eq!(world.calls().await, "key:north#5=first");
+}
+
+#[tokio::test]
 async fn a_second_call_without_an_id_fails_unless_the_first_has_not_acted() {
     let world = World::new().await;
     let work = async |tx: &PgConnection| {
