@@ -35,7 +35,8 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 ///
 /// Every run gets a copy that is decoded from the stored JSON, which can have 256 KiB. If the value
 /// cannot be stored or decoded, the call counts as made, and the message fails permanently. The
-/// last digit of a float in the copy can differ from the original.
+/// last digit of a float in the copy can differ from the original. NaN and infinity become `null`,
+/// so an `f64` fails the message, but an `Option<f64>` becomes `None`.
 ///
 /// If you do not need the result, return `()`, which accepts any finished call, even one whose
 /// result could not be stored.

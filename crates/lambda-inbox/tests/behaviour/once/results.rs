@@ -137,6 +137,19 @@ async fn a_value_that_cannot_be_stored_fails_the_first_run_and_a_later_run_names
 }
 
 #[tokio::test]
+async fn an_optional_float_that_is_not_finite_is_none_on_every_run() {
+    let world = World::new().await;
+    let work = async |tx: &PgConnection| {
+        let first = once_json(tx, "rate", &(), async { Ok(Some(f64::NAN)) });
+        assert_eq!(first.id(1).await?, None);
+        let retry = once_json(tx, "rate", &(), never::<Option<f64>>());
+        assert_eq!(retry.id(1).await?, None);
+        Ok(())
+    };
+    assert_eq!(world.run(work).await.0, Processed);
+}
+
+#[tokio::test]
 async fn an_earlier_result_stays_and_gets_a_warning() {
     let world = Arc::new(World::new().await);
     let (log, _guard) = capture_log();
