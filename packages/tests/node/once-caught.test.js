@@ -40,6 +40,18 @@ test('a message does not commit while its call may have acted', async () => {
   assert.deepEqual([cards.charged, await shop.booked()], [['slow'], []]);
 });
 
+test('a message does not commit without a call that was refused in inbox.outside', async () => {
+  const inbox = inboxOn(shop.pool);
+  const charge = () => inbox.once('charge', {}, () => cards.charge('a'), { id: 'a' });
+  const handler = inbox.handler(async (_, tx) => {
+    await inbox.outside(() => inbox.outside(charge)).catch(ignore);
+    await tx.query(insert('row'));
+  });
+  const [{ outcome, reason }] = await deliver(handler, orders('a'));
+  assert.deepEqual([outcome, cards.charged, await shop.booked()], ['failed', [], []]);
+  assert.match(reason, /not in inbox.outside/);
+});
+
 test('a handler may resolve an unknown outcome itself', async () => {
   const options = { check: () => 'sent', checkAfterSeconds: 0 };
   await run((once) => once('a', failing(new Error('reset')), options).catch(() => once('a', undefined, options)));
