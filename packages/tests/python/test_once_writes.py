@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import re
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -54,6 +55,22 @@ class Statements(Writing):
             self.assert_ends(self.run_call("connect", "1", self.charge), "poison", "has written")
             self.sql("SELECT lambda_inbox.accept_call('{}')".format(re.search(r"calls accept ([\w-]+)", first.reason)[1]))
             self.assertEqual((self.run_call("connect", "1", self.charge).values, self.charges, self.effects()), (["ch-1"], ["1"], []))
+
+        self.for_each(NAMES, test)
+        self.for_each([name for name in NAMES if "async" not in name and name != "own"], partial(test, join=True))
+
+    def test_a_write_is_recorded_before_the_call_ends_because_the_process_may_be_killed(self):
+        def test(name, **options):
+            async def step(context):
+                await context.write("receipt")
+                until = time.monotonic() + 5
+                while "async" in name and not self.written() and time.monotonic() < until:
+                    await asyncio.sleep(0.01)
+                seen.extend(self.written())
+
+            seen = []
+            self.assert_ends(self.deliver(name, step, **options), "poison", "has written")
+            self.assertEqual((seen, self.stored()), (["1"], {"1": "ch-1"}))
 
         self.for_each(NAMES, test)
         self.for_each([name for name in NAMES if "async" not in name and name != "own"], partial(test, join=True))

@@ -21,6 +21,8 @@ class CallWrites:
 
     # The first write, such as "UPDATE stock".
     first: str | None = None
+    # Runs before that write is sent, if the call or its check is still running.
+    on_first: Callable[[], None] | None = None
 
     def __init__(self, run: Any):
         # The run refers to its calls, and a reference cycle would keep the batch in memory.
@@ -31,8 +33,10 @@ class CallWrites:
 
 def note_write(write: str | None, is_in_transaction: Callable[[Any], bool]) -> None:
     for call in current_calls():
-        if (run := call.run()) and not run.is_over and is_in_transaction(run):
-            call.first = call.first or write
+        if write and not call.first and (run := call.run()) and not run.is_over and is_in_transaction(run):
+            call.first = write
+            if record := call.on_first:
+                record()
 
 
 def note_query(driver: Any, sql: str) -> None:

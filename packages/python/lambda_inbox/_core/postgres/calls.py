@@ -168,6 +168,12 @@ class Calls:
             self._invocation.log("warn", DIFFERENT_RESULT, fields)
         return stored
 
+    async def record_write(self, attempt: CallAttempt) -> None:
+        """Records only that the call has written, and may run concurrently with `end`, which records it again."""
+        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", "NULL, NULL", attempt.origin_sql, "true"])
+        with suppress(Exception):
+            await self._send_with_lock(query, self._invocation.ends - RESERVE)
+
     async def finish(self) -> None:
         """Lets running calls use the rest of the handlers' time, and records the outcomes that their handlers could not record.
 
