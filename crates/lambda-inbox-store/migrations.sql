@@ -1912,6 +1912,9 @@ BEGIN
     THEN
         RAISE invalid_parameter_value USING MESSAGE =
             'a call needs a name of 1 to 128 bytes and an ID of 1 to 512 bytes, such as ''charge'' and the order''s ID';
+    -- Such an ID could reach another tenant's call. An operator passes it without a message, to record that call.
+    ELSIF id LIKE 'key:%#%' AND message_id IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'an ID of the form key:SCOPE#ID is reserved for calls without an ID: give it a prefix';
     -- The same test as in claim().
     ELSIF call_id LIKE '%000000000000%' AND call_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
         RAISE invalid_parameter_value USING MESSAGE =
@@ -1945,7 +1948,7 @@ CREATE OR REPLACE FUNCTION lambda_inbox.begin_call(
 #variable_conflict use_column
 DECLARE
     call_id text := lambda_inbox.lock_call($1, $2, $3, $9, $10);
-    label text := format('the call %s for %s', to_json($2), to_json(call_id));
+    label text := format('the call %s for %s', to_json($2), to_json(lambda_inbox.stored_id(coalesce($3, $10))));
     stored record;
     seconds_left float8;
 BEGIN
@@ -1962,14 +1965,16 @@ BEGIN
     ELSIF stored.has_written OR stored.request_hash <> $8 THEN
         RETURN json_build_object('state', 'refused', 'reason', label || CASE
             WHEN stored.has_written THEN ' or its check has written in the message''s transaction, which a retry would skip: move '
-                'that write after once, or into inbox.outside. '
-            ELSE ' was not made, because an earlier attempt had a different request: keep values that change between retries, such as '
-                'the time or a number from a sequence, out of the request. '
+                'that write before or after once, or into inbox.outside. '
+            ELSE ' was not repeated, because an earlier attempt had a different request. A retry must send the same values, so take '
+                'the reference and the amount from the message, and keep values such as the time out of the request. Do not omit a '
+                'value that the call depends on: see "Values from your database" in docs/guide/calling-services.md. '
         END || format(CASE
-            WHEN stored.result IS NOT NULL THEN 'To continue with the earlier result, run `inboxctl calls accept %1$s`'
-            ELSE 'That attempt may have acted, so find out. If it has not, run `inboxctl calls not-done %1$s`, or else '
-                '`inboxctl calls done %1$s --result VALUE` and `inboxctl calls accept %1$s`'
-        END, stored.attempt) || ', and redrive the message');
+            WHEN stored.result IS NOT NULL THEN 'To store the earlier result with the handler''s current values, run '
+                '`inboxctl calls accept %1$s`.'
+            ELSE 'Check whether the service has acted. If not, run `inboxctl calls not-done %1$s`. If so, run `inboxctl calls done '
+                '%1$s --result VALUE` (--result-json if the result is not a string) and `inboxctl calls accept %1$s`.'
+        END, stored.attempt) || ' Then redrive the message');
     ELSIF stored.result IS NOT NULL THEN
         UPDATE lambda_inbox.inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
         RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt);

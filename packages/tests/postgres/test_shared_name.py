@@ -78,6 +78,14 @@ class SharedName(unittest.TestCase):
                     self.assertNotRegex(self.run_function("second", language, client), "WARN|ERROR")
         self.assertEqual(self.database.one("SELECT balance FROM account"), 7)
 
+    def test_without_autocommit_a_key_that_another_function_may_share_is_not_committed(self):
+        consumer = Consumer("python", "careless", self.database.url, {"attribute": "id"}, function="second")
+        self.addCleanup(consumer.stop)
+        balance = self.database.one("SELECT balance FROM account")
+        self.assertIsNone(consumer.deliver([copy_for("mailer", "e-2")]))
+        self.assertIn("enable autocommit", consumer.logged())
+        self.assertEqual(self.database.one("SELECT balance FROM account"), balance)
+
     def test_the_guides_statement_copies_the_keys_to_a_new_name(self):
         self.sql(marked("rename-copy-keys"))
         self.assertTrue(self.database.one("SELECT lambda_inbox.has_committed('receipts', 'e-1', 'id')"))

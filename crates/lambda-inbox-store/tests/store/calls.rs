@@ -125,6 +125,21 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
 }
 
 #[tokio::test]
+async fn a_handlers_id_cannot_reach_the_call_of_another_message() {
+    let mut world = World::new().await;
+    let connection = &mut world.connection;
+    let arguments = format!("'{FIRST}', 0, NULL, NULL, NULL, 'globex', 'o-2'");
+    for (id, is_refused) in [("key:acme#o-1", true), ("key:o-1", false)] {
+        let begin = format!("begin_call('shop', 'charge', '{id}', {arguments})");
+        assert_eq!(
+            call(connection, &begin).await == "22023",
+            is_refused,
+            "{id}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
     let connection = &mut World::new().await;
     let connection = &mut connection.connection;

@@ -20,7 +20,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         34,
-        "fb6cf8b142c7fe69e42a3cdd4cdb206e0068a75c864b342668a9c4943686b75d",
+        "06f292f17e500ff9077d9647fcae75c44df0b6ab502a89a90692b726a68619bf",
     ),
 ];
 

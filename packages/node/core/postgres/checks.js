@@ -28,6 +28,7 @@ const ownNames = new Set();
 const checksByInbox = new WeakMap();
 
 const NO_ACCESS = 'the SQL function check_consumer is missing, or the role may not execute it: run `npx --no-install lambda-inbox migrate`';
+const NO_AUTOCOMMIT = "the function `query` keeps a transaction open, so the consumer's name cannot be recorded: enable autocommit for it";
 
 const NOW = 'CAST(extract(epoch FROM now()) AS text)';
 
@@ -111,7 +112,8 @@ async function queryFindings(invocation, reader, mustPass, access) {
   // At a stricter level, two functions that start at once would not see each other.
   const send = isReadCommitted === 't' ? form.query : form.write;
   const findings = await ask(send, `SELECT ${check} WHERE ${NOW} <> ${literal(began)}`);
-  return JSON.parse(String(findings || '{}'));
+  if (!findings) return mustPass ? fail(consumer, NO_AUTOCOMMIT) : undefined;
+  return JSON.parse(String(findings));
 }
 
 module.exports = { accessSql, checkDeployment, ownNames, warningsNow };

@@ -17,7 +17,8 @@ An attempt cannot be resolved while it may still be running, which by default is
 
 A message also fails if its call's request has changed since the call was made, or if the call \
     wrote in the message's transaction. `accept` lets it continue with the earlier result. If the \
-    call has no result yet, use `done` first.
+    call has no result yet, use `done` first. Otherwise it is not listed, so take its attempt from \
+    the failure reason or from `explain`.
 
 Each command takes several attempts. If some fail, the others are still resolved, and \
     the exit code is 3. `done --result` also supplies the missing result of a call that is already \
@@ -49,6 +50,9 @@ If the handler's code has no `check` for the call, or the `check` keeps failing,
 look up the call in the service, and then run:
   inboxctl calls done ATTEMPT --result VALUE   if the service has acted (--result-json for an object)
   inboxctl calls not-done ATTEMPT...           if it certainly has not
+
+If the message's failure says that the request has changed, `check` does not run. Look up the
+call yourself, and after `done`, also run `inboxctl calls accept ATTEMPT`.
 ";
 
 #[derive(Args, Debug)]

@@ -30,6 +30,7 @@ NOW = "CAST(extract(epoch FROM now()) AS text)"
 own_names: set[str] = set()
 
 NO_ACCESS = "the SQL function check_consumer is missing, or the role may not execute it: run `python -m lambda_inbox migrate`"
+NO_AUTOCOMMIT = "the function `query` keeps a transaction open, so the consumer's name cannot be recorded: enable autocommit for it"
 
 # When each check is due, and its last result. "unknown" means that it has failed. While it is "blocked", no message may run.
 # The time is the wall clock's, which goes on while the environment is frozen.
@@ -114,5 +115,7 @@ async def _query_findings(invocation: Invocation, reader: str, must_pass: bool) 
     check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
     # At a stricter level, two functions that start at once would not see each other. `write` costs more round trips.
     query = invocation.query if is_read_committed == "t" else invocation.write
-    findings: dict[str, Any] = json.loads(await ask(query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}") or "{}")
+    if not (answer := await ask(query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}")):
+        return _fail(invocation, NO_AUTOCOMMIT) if must_pass else None
+    findings: dict[str, Any] = json.loads(answer)
     return findings
