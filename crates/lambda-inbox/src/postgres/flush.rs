@@ -92,30 +92,35 @@ impl Worker<'_> {
         self.query_with_retry(until, read).await
     }
 
-    /// Sets the verdict of a record in a set whose transaction has ended.
+    /// Sets the verdict of a record in a set whose transaction has ended. This does not block the
+    /// group, because a stream's record may still be parked.
     pub(crate) fn set_verdict(&mut self, position: usize, verdict: Verdict, is_existing: bool) {
-        let span = Span::none();
-        self.set_durable_verdict(Unflushed {
+        let pending = Unflushed {
             position,
             verdict,
             is_existing,
-            span,
-        });
+            span: Span::none(),
+        };
+        match self.needs_duplicate_check(&pending) {
+            true => self.unchecked.push(pending),
+            false => self.batch.set_verdict(position, pending.verdict),
+        }
     }
 
-    /// Sets a verdict whose row is on disk, unless it must wait for
-    /// [`check_duplicates`](Self::check_duplicates).
-    pub(super) fn set_durable_verdict(&mut self, pending: Unflushed) {
-        let record = &self.batch.records[pending.position];
-        if pending.is_existing
-            && !pending.verdict.needs_redelivery()
-            && record.may_share_key()
-            && checks::reader(self.batch).is_some()
-        {
-            self.unchecked.push(pending);
-        } else {
-            self.set_final_verdict(pending);
+    /// Sets a verdict whose row is now on disk.
+    fn set_durable_verdict(&mut self, pending: Unflushed) {
+        match self.needs_duplicate_check(&pending) {
+            true => self.unchecked.push(pending),
+            false => self.set_final_verdict(pending),
         }
+    }
+
+    /// Returns whether the verdict must wait for [`check_duplicates`](Self::check_duplicates).
+    fn needs_duplicate_check(&self, pending: &Unflushed) -> bool {
+        pending.is_existing
+            && !pending.verdict.needs_redelivery()
+            && self.batch.records[pending.position].may_share_key()
+            && checks::reader(self.batch).is_some()
     }
 
     /// Reports a verdict in its message's span, and blocks the group if the message needs
