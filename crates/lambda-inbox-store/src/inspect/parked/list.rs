@@ -282,7 +282,7 @@ impl ParkedFilter<'_> {
         if self.may_lack_key {
             condition += &format!(
                 " AND status <> 'stored' AND (key IS NULL \
-                   OR first_failed_at < coalesce((SELECT installed_on FROM {} WHERE version = 16), 'infinity'))",
+                   OR first_failed_at < coalesce((SELECT min(installed_on) FROM {} WHERE version >= 16), 'infinity'))",
                 schema.table("migration")
             );
         }
