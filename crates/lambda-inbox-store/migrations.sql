@@ -1972,8 +1972,9 @@ BEGIN
         END || format(CASE
             WHEN stored.result IS NOT NULL THEN 'To store the earlier result with the handler''s current values, run '
                 '`inboxctl calls accept %1$s`.'
-            ELSE 'Check whether the service has acted. If not, run `inboxctl calls not-done %1$s`. If so, run `inboxctl calls done '
-                '%1$s --result VALUE` (--result-json if the result is not a string) and `inboxctl calls accept %1$s`.'
+            ELSE 'Check whether the service has acted, searching by customer and time, because that attempt may have had another '
+                'reference. If not, run `inboxctl calls not-done %1$s`. If so, run `inboxctl calls done %1$s --result VALUE` '
+                '(--result-json if the result is not a string) and `inboxctl calls accept %1$s`.'
         END, stored.attempt) || ' Then redrive the message');
     ELSIF stored.result IS NOT NULL THEN
         UPDATE lambda_inbox.inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);

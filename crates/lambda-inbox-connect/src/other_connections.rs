@@ -60,6 +60,7 @@ pub fn is_watched() -> bool {
 /// a failed attempt. **These writes survive a rollback, and are repeated with each retry.**
 ///
 /// ```
+/// # mod lambda_inbox { pub use lambda_inbox_connect::other_connections::outside; pub use ::sqlx; }
 /// use lambda_inbox::{outside, sqlx};
 ///
 /// async fn note_attempt(pool: &sqlx::PgPool, order: i64) -> sqlx::Result<()> {

@@ -98,6 +98,14 @@ test('a result that cannot be stored fails the message even if the error is caug
   assert.equal((await send(({ once }) => once({}, () => new Date()).catch(ignore))).outcome, 'poison');
 });
 
+test('a fallback is not called while a result is missing, even if the check finds nothing', async () => {
+  await send(({ once }) => once({}, () => new Date()));
+  const check = () => Promise.reject(new NotDone('no charge found'));
+  const retried = await send(({ once }) => once({}, charge, { check }).catch(() => once({}, charge, { id: 'fallback' })));
+  assert.equal(retried.outcome, 'failed');
+  assert.deepEqual(cards.charged, []);
+});
+
 test('a call that has written keeps its result, and blocks each retry until an operator accepts it', async () => {
   const first = await send(({ once, tx }) => once({}, () => tx.query(insert('inside')).then(charge)));
   const repaired = async ({ once, tx }) => tx.query(insert(await once({}, charge)));

@@ -11,7 +11,7 @@ async fn world_at(version: i64) -> World {
     let mut world = World::empty().await;
     world.sql(&dump).await;
     world
-        .sql("RESET ALL; TRUNCATE lambda_inbox.inbox; DROP TABLE lambda_inbox.inbox_by_time")
+        .sql("RESET ALL; TRUNCATE lambda_inbox.inbox, lambda_inbox.inbox_failure; DROP TABLE lambda_inbox.inbox_by_time")
         .await;
     world
 }

@@ -20,7 +20,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         34,
-        "06f292f17e500ff9077d9647fcae75c44df0b6ab502a89a90692b726a68619bf",
+        "56be4ba7605ab2258b5ba0ceb24bca04c57c184a0bfe5d5239e4f530b7f15d9d",
     ),
 ];
 

@@ -281,10 +281,9 @@ impl Calls {
                     drop(running);
                     return self.replay(call, once, result, &attempt).await;
                 }
-                CallState::OtherScope { reason } => {
-                    return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
+                CallState::OtherScope { reason } | CallState::Refused { reason } => {
+                    return Err(self.refuse(reason));
                 }
-                CallState::Refused { reason } => return Err(self.refuse(reason)),
                 CallState::Retry { reason } => {
                     return Err(self.postpone(call, OnceError::new(reason)));
                 }
@@ -336,17 +335,17 @@ impl Calls {
                 Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }
-        let error = OnceError::new(format!(
+        let reason = format!(
             "the result of {} is missing or cannot be decoded: let a check return it, return `()` \
              from once_json, or run `inboxctl calls done {attempt} --replace --result VALUE` \
              (--result-json if the result is not a string) with under 128 KiB, and redrive the \
              message",
             label(&call.name, call.id.as_deref())
-        ));
+        );
         // The check's search may not show the result yet, so such a message is retried.
         Err(match once.check {
-            Some(_) => error,
-            None => error.caused_by(RetryAdvice::Never),
+            Some(_) => self.postpone(call, OnceError::new(reason)),
+            None => self.refuse(reason),
         })
     }
 

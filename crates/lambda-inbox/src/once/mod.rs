@@ -66,10 +66,10 @@ use std::time::Duration;
 /// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls
 /// with one name, set an [`id`](Once::id). Never change a call's name.
 ///
-/// `request` is everything that `call` sends, as a struct, a map or a list. Only the hash of its
-/// JSON is stored. If the service may have acted and a retry has a different request, the message
-/// fails permanently. So take a reference from the body and not from a sequence, and keep the time
-/// and the order of a `HashSet` out of the request.
+/// `request` is everything that `call` sends, as a struct, a map or a list, or `()` if it sends
+/// nothing. Only the hash of its JSON is stored. If the service may have acted and a retry has a
+/// different request, the message fails permanently. So take a reference from the body and not from
+/// a sequence, and keep the time and the order of a `HashSet` out of the request.
 ///
 /// Write and publish after `once`, because a retry skips `call`. `once` borrows `tx`, so a call or
 /// a check that uses it does not compile:

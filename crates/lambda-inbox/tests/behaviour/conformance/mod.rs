@@ -147,10 +147,7 @@ fn each_case_has_a_name_of_its_own_and_expects_a_key_or_poison() {
     let (cases, mut names) = (cases(), HashSet::new());
     assert!(!cases.is_empty());
     for Case { name, records, .. } in cases {
-        let says = |record: &Map<_, _>| {
-            let has_key = record.contains_key("key") || record.contains_key("detects_resends");
-            has_key != record.contains_key("poison")
-        };
+        let says = |record: &Map<_, _>| record.contains_key("key") != record.contains_key("poison");
         assert!(records.iter().all(says), "{name}");
         assert!(names.insert(name.clone()), "{name}");
     }

@@ -254,6 +254,28 @@ async fn a_missing_result_only_satisfies_a_call_that_returns_nothing() {
 }
 
 #[tokio::test]
+async fn a_fallback_is_not_called_while_the_first_calls_result_is_missing() {
+    let world = World::new().await;
+    world.run(lose_response).await;
+    world
+        .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
+        .await;
+    for (has_check, outcome) in [(false, Poison), (true, Failed)] {
+        let work = async move |tx: &PgConnection| {
+            let mut first = once(tx, "charge", &(), never()).id(1);
+            if has_check {
+                first = first.check(async { Err(CallError::not_done("no charge found")) });
+            }
+            first.await.unwrap_err();
+            let fallback = once(tx, "fallback", &(), async { Ok("second".to_owned()) });
+            Ok(fallback.id(1).await.map(drop)?)
+        };
+        assert_eq!(world.run(work).await.0, outcome);
+        assert!(!world.calls().await.contains("second"));
+    }
+}
+
+#[tokio::test]
 async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_again() {
     let long = || vec!["x".repeat(LIMIT)];
     let world = World::new().await;
