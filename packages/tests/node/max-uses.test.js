@@ -54,7 +54,7 @@ for (const [name, create] of Object.entries(CLIENTS)) {
       const handler = inboxOn(db, options).handler(async (_, tx) => void (await write(tx)));
       assert.deepEqual(outcomes(await deliver(handler, orders(...'abcdefg'))), Array(7).fill('processed'));
       const sessions = await shop.booked();
-      const uses = sessions.map((session) => sessions.filter((it) => it === session).length);
+      const uses = sessions.map((session) => sessions.filter((other) => other === session).length);
       assert.equal(Math.max(...uses), maxUses);
     });
   }

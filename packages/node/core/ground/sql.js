@@ -39,7 +39,7 @@ const fromHex = (hex) => `decode(${hex === undefined ? 'NULL' : `'${hex}'`}, 'he
  */
 function jsonb(value) {
   // With escapes, a database takes the same characters as in a literal.
-  const json = JSON.stringify(value).replace(/[\x80-\uffff]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  const json = JSON.stringify(value).replace(/[\x80-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
   return `CAST(convert_from(decode('${Buffer.from(json).toString('base64')}', 'base64'), 'UTF8') AS jsonb)`;
 }
 
