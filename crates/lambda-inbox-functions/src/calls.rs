@@ -175,7 +175,7 @@ async fn resolve(
         CallResolution::Done {
             result, is_json, ..
         } => Some(result_of(result, *is_json)?),
-        _ => None,
+        CallResolution::NotDone { .. } | CallResolution::Accept { .. } => None,
     };
     let found = unknown_calls(pg, schema, consumer, Some(attempt), 1, TIMEOUT).await;
     let (unknown, _) = found.map_err(FunctionError::Calls)?;

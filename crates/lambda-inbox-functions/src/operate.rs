@@ -51,7 +51,7 @@ pub enum OperateAnswer {
     /// Messages that the outbox could not send.
     Outbox(OutboxAnswer),
     /// The history of a message.
-    Explain(Explanation),
+    Explain(Box<Explanation>),
     /// The status of the consumers and the outbox.
     Status(Status),
     /// The messages that have failed.
@@ -97,7 +97,7 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
         Command::Relay(input) => OperateAnswer::Relay(Box::pin(relay(input, until)).await?),
         Command::Lookup(input) => OperateAnswer::Lookup(look_up(input, until).await?),
         Command::Outbox(input) => OperateAnswer::Outbox(outbox(input, until).await?),
-        Command::Explain(input) => OperateAnswer::Explain(explain(input, until).await?),
+        Command::Explain(input) => OperateAnswer::Explain(Box::new(explain(input, until).await?)),
         Command::Status(input) => OperateAnswer::Status(status(input, until).await?),
         Command::Failures(input) => OperateAnswer::Failures(failures(input, until).await?),
         Command::Forget(input) => OperateAnswer::Forget(forget(input, until).await?),

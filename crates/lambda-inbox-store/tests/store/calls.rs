@@ -58,7 +58,7 @@ fn end_request(result: &str, hash: &str, has_written: bool) -> String {
 /// Returns the `state` and the `reason` that `begin_call` responds with.
 async fn decide(world: &mut World, function: &str) -> (String, String) {
     let response = call(&mut world.connection, function).await;
-    let json: Value = serde_json::from_str(&response).expect(&response);
+    let json: Value = serde_json::from_str(&response).unwrap();
     let field = |name: &str| json[name].as_str().unwrap_or_default().to_owned();
     (field("state"), field("reason"))
 }

@@ -8,5 +8,5 @@ pub(crate) const FOLDER: &str =
 /// Returns SQL that restores the dump, and then resets the settings that the dump has changed.
 pub(crate) fn dump(name: &str) -> String {
     let path = format!("{FOLDER}/{name}.sql");
-    fs::read_to_string(&path).expect(&path) + "RESET ALL;"
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}")) + "RESET ALL;"
 }

@@ -35,8 +35,8 @@ fn service(world: &World) -> InboxService {
         sqlx::query(WRITE).execute(&mut *tx).await?;
         let write = sqlx::query(WRITE).execute(&pool);
         match message.body.as_str() {
-            "reads" => drop(sqlx::query("TABLE effect").execute(&pool).await?),
-            "outside" => drop(outside(write).await?),
+            "reads" => _ = sqlx::query("TABLE effect").execute(&pool).await?,
+            "outside" => _ = outside(write).await?,
             "nested" => outside(write_atomically(&mut *pool.acquire().await?)).await?,
             "once" => drop(
                 once(tx, "audit", &(), async {
@@ -45,7 +45,7 @@ fn service(world: &World) -> InboxService {
                 .id(1)
                 .await?,
             ),
-            _ => drop(write.await?),
+            _ => _ = write.await?,
         }
         assert_ne!(message.body, "panics");
         tracing::info!(target: "shop", "the handler is done");
