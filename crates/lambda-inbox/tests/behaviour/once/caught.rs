@@ -56,7 +56,10 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
     world
         .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
         .await;
-    assert_fails(world.run(catch).await, "is missing").await;
+    // Without a check, no retry can find the result.
+    let (outcome, reason) = world.run(catch).await;
+    assert_eq!((outcome, world.keys().await), (Poison, 0), "{reason}");
+    assert!(reason.contains("is missing"), "{reason}");
 
     let dropped = async move |tx: &PgConnection| {
         let started = tokio::sync::Notify::new();

@@ -85,7 +85,7 @@ async fn another_scope_fails_unless_the_call_is_shared() {
             deliver(json!({"shop": "south", "id": 1, "catches": true}))
                 .await
                 .0,
-            Failed
+            Poison
         );
         let shared = json!({"shop": "south", "id": 1, "is_shared": true, "expects": "north"});
         assert_eq!(deliver(shared).await.0, Processed);
