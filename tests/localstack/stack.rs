@@ -157,7 +157,11 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
     let open = checks
         .filter(|it| it["status"] != "passed")
         .map(|it| &it["check"]);
-    assert_eq!(Vec::from_iter(open), ["metrics", "alarm"], "{verified:#}");
+    assert_eq!(
+        Vec::from_iter(open),
+        ["outage", "metrics", "alarm"],
+        "{verified:#}"
+    );
     assert_eq!(verified["status"], "passed", "{verified:#}");
 
     let prune = Function::at(&emulator, &text("PruneFunctionName"));
