@@ -49,25 +49,6 @@ Conditions:
   Publishes: !Not [!Equals [!Ref PublishTo, ""]]
   InVpc: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
 
-Globals:
-  Function:
-    Runtime: provided.al2023
-    Handler: bootstrap
-    Architectures: [arm64]
-    MemorySize: 256
-    LoggingConfig:
-      LogFormat: JSON
-      LogGroup: !Ref Logs
-    VpcConfig:
-      SubnetIds: !If [InVpc, !Ref SubnetIds, []]
-      SecurityGroupIds: !If [InVpc, !Ref SecurityGroupIds, []]
-    Environment:
-      Variables:
-        LAMBDA_INBOX_DB_HOST: !Ref DatabaseHost
-        LAMBDA_INBOX_DB_PORT: "5432"
-        LAMBDA_INBOX_DB_NAME: !Ref DatabaseName
-        LAMBDA_INBOX_DB_SECRET_ARN: !Ref DatabaseSecretArn
-
 Resources:
   Queue:
     Type: AWS::SQS::Queue
@@ -90,15 +71,28 @@ Resources:
       MessageRetentionPeriod: 1209600 # 14 days
       MaximumMessageSize: 1048576
 
+  # Because it uses the outputs of Inbox, new code is deployed only after its migration has run.
   Consumer:
     Type: AWS::Serverless::Function
-    DependsOn: Tables # Deploys new code only after its migration has run.
     Properties:
       CodeUri: target/lambda/payments
-      # If you increase the timeout, also increase the marked evaluation periods in alarms.yaml.
-      Timeout: 30
+      Handler: bootstrap
+      Runtime: provided.al2023
+      Architectures: [&Architecture arm64]
+      MemorySize: 256
+      Timeout: 30 # If you increase it, also increase the marked evaluation periods in alarms.yaml.
+      LoggingConfig:
+        LogFormat: JSON
+        LogGroup: !GetAtt Inbox.Outputs.LogGroup
+      VpcConfig:
+        SubnetIds: !If [InVpc, !Ref SubnetIds, []]
+        SecurityGroupIds: !If [InVpc, !Ref SecurityGroupIds, []]
       Environment:
         Variables:
+          LAMBDA_INBOX_DB_HOST: !Ref DatabaseHost
+          LAMBDA_INBOX_DB_PORT: &Port "5432"
+          LAMBDA_INBOX_DB_NAME: !Ref DatabaseName
+          LAMBDA_INBOX_DB_SECRET_ARN: !Ref DatabaseSecretArn
           LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the mapping's setting. Without it, no message is processed.
           # Lets `inboxctl verify` send a test message, which never reaches your handler.
           LAMBDA_INBOX_PROBES: "on"
@@ -106,8 +100,8 @@ Resources:
           LAMBDA_INBOX_SEND_OUTBOX: !If [Publishes, "on", !Ref AWS::NoValue] # Sends published messages after each batch.
           PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue] # For your handler to read.
       Policies:
-        - !Ref DatabaseAccess
-        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
+        - !GetAtt Inbox.Outputs.DatabaseAccess
+        - !If [Publishes, !GetAtt Inbox.Outputs.OutboxAccess, !Ref AWS::NoValue]
         - Statement:
             - Effect: Allow
               Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:GetQueueAttributes]
@@ -123,118 +117,23 @@ Resources:
       ScalingConfig:
         MaximumConcurrency: 10 # Each invocation holds connections to the database.
 
-  # Creates and upgrades the inbox tables, and runs schema.sql.
-  Migrate:
-    Type: AWS::Serverless::Function
+  # The migration, the prune and relay, and the operate function.
+  Inbox:
+    Type: AWS::Serverless::Application
     Properties:
-      CodeUri: target/lambda/migrate
-      Timeout: 300
-      AutoPublishAlias: live
-      Policies: [!Ref DatabaseAccess]
-      Environment:
-        Variables:
-          # Fails the deployment if the network has no route to these destinations.
-          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
-
-  Tables:
-    Type: Custom::LambdaInboxTables
-    Metadata:
-      # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
-      cfn-lint: { config: { ignore_checks: [E1019] } }
-    DeletionPolicy: Retain
-    UpdateReplacePolicy: Retain
-    Properties:
-      ServiceToken: !GetAtt Migrate.Arn
-      ServiceTimeout: 600
-      # If you change the port or set LAMBDA_INBOX_SCHEMA, add the new value here.
-      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName, !Ref PublishTo]
-
-  # Deletes this consumer's old keys. A message that arrives after its key was deleted is processed again.
-  Prune:
-    Type: AWS::Serverless::Function
-    DependsOn: Tables
-    Properties:
-      CodeUri: target/lambda/prune
-      Timeout: 300
-      Policies:
-        - !Ref DatabaseAccess
-        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
-      Environment:
-        Variables:
-          LAMBDA_INBOX_PUBLISH_TO: !If [Publishes, !Ref PublishTo, !Ref AWS::NoValue]
-          LAMBDA_INBOX_PRUNE_CONSUMERS: "payments" # Must match the consumer name in your handler.
-          LAMBDA_INBOX_RETENTION: &KeyRetention 28d
-          LAMBDA_INBOX_SOURCE_RETENTION: 18d # The combined retention of the queue and its DLQ.
-      EventInvokeConfig:
-        MaximumRetryAttempts: 0 # The next scheduled run serves as the retry.
-      Events:
-        Hourly:
-          Type: Schedule
-          Properties:
-            Schedule: rate(1 hour)
-        Relay: # Sends any published messages that the consumer has left in the outbox.
-          Type: Schedule
-          Properties:
-            Schedule: rate(1 minute)
-            State: !If [Publishes, ENABLED, DISABLED]
-            Input: '{"relay": {}}'
-
-  # Runs `inboxctl` commands for someone who can't reach the database.
-  OperateFunction:
-    Type: AWS::Serverless::Function
-    DependsOn: Tables
-    Properties:
-      CodeUri: target/lambda/operate
-      Timeout: 900
-      Environment:
-        Variables:
-          LAMBDA_INBOX_PRUNE_CONSUMERS: "payments"
-          LAMBDA_INBOX_RETENTION: *KeyRetention
-      Policies:
-        - !Ref DatabaseAccess
-        - !If [Publishes, !Ref OutboxAccess, !Ref AWS::NoValue]
-
-  OutboxAccess:
-    Type: AWS::IAM::ManagedPolicy
-    Condition: Publishes
-    Properties:
-      PolicyDocument:
-        Version: "2012-10-17"
-        Statement:
-          - Effect: Allow
-            Action: [sqs:SendMessage, sns:Publish]
-            Resource: !Split [",", !Ref PublishTo]
-
-  DatabaseAccess:
-    Type: AWS::IAM::ManagedPolicy
-    Properties:
-      PolicyDocument:
-        Version: "2012-10-17"
-        Statement:
-          - Effect: Allow
-            Action: secretsmanager:GetSecretValue
-            Resource: !Ref DatabaseSecretArn
-          - Effect: Allow
-            Action: kms:Decrypt
-            Resource: "*"
-            Condition:
-              StringEquals:
-                kms:ViaService: !Sub secretsmanager.${AWS::Region}.${AWS::URLSuffix}
-                kms:EncryptionContext:SecretARN: !Ref DatabaseSecretArn
-          - Effect: Deny # Lambda needs these permissions to attach to the VPC, but your code does not.
-            Action: ["ec2:*NetworkInterface*", "ec2:*PrivateIpAddresses"]
-            Resource: "*"
-            Condition:
-              "Null":
-                lambda:SourceFunctionArn: "false"
-
-  Logs:
-    Type: AWS::Logs::LogGroup
-    # Retained so that you can still read why a migration failed after a rollback. The next attempt creates a new log group.
-    DeletionPolicy: Retain
-    UpdateReplacePolicy: Retain
-    Properties:
-      RetentionInDays: 30
+      Location: inbox.yaml
+      Parameters:
+        ConsumerName: "payments" # Must match the consumer name in your handler.
+        KeyRetention: 28d # A message that arrives after its key was deleted is processed again.
+        SourceRetention: 18d # The combined retention of the queue and its DLQ.
+        DatabaseHost: !Ref DatabaseHost
+        DatabasePort: *Port
+        DatabaseName: !Ref DatabaseName
+        DatabaseSecretArn: !Ref DatabaseSecretArn
+        SubnetIds: !Join [",", !Ref SubnetIds]
+        SecurityGroupIds: !Join [",", !Ref SecurityGroupIds]
+        PublishTo: !Ref PublishTo
+        Architecture: *Architecture
 
   Alarms:
     Type: AWS::Serverless::Application
@@ -243,7 +142,7 @@ Resources:
       Parameters:
         TopicArn: !Ref AlarmTopicArn
         Consumer: !Ref Consumer
-        Prune: !Ref Prune
+        Prune: !GetAtt Inbox.Outputs.PruneFunctionName
         Relay: !If [Publishes, "true", "false"]
         Queue: !GetAtt Queue.QueueName
         DeadLetters: !GetAtt DeadLetters.QueueName
@@ -256,14 +155,14 @@ Outputs:
     Value: !Ref DeadLetters
   VerifyCommand:
     Description: Run this command to verify the deployment
-    Value: !Sub inboxctl verify ${Consumer} --prune ${Prune} --function ${OperateFunction}
+    Value: !Sub inboxctl verify ${Consumer} ${Inbox.Outputs.VerifyOptions}
   ConsumerName:
     Value: "payments"
   ConsumerFunctionName:
     Value: !Ref Consumer
   MigrateFunctionName:
-    Value: !Ref Migrate
+    Value: !GetAtt Inbox.Outputs.MigrateFunctionName
   PruneFunctionName:
-    Value: !Ref Prune
+    Value: !GetAtt Inbox.Outputs.PruneFunctionName
   OperateFunctionName:
-    Value: !Ref OperateFunction
+    Value: !GetAtt Inbox.Outputs.OperateFunctionName

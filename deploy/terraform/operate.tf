@@ -4,7 +4,7 @@ module "operate" {
   source  = "./function"
   count   = length(var.operate[*])
   name    = "${local.name}-operate"
-  code    = merge(var.operate, { runtime = "provided.al2023", handler = "bootstrap" })
+  code    = merge(var.operate, { runtime = "provided.al2023" })
   timeout = local.defaults.operateTimeout
   # A release's zip has its architecture in its name, which may differ from that of the other functions.
   shared     = merge(local.shared, { architecture = try(regex("(arm64|x86_64)[.]zip$", var.operate.zip)[0], var.architecture) })

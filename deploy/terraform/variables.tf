@@ -213,9 +213,9 @@ variable "operate" {
   description = <<-TEXT
     Postgres only. Set zip to the path of lambda-inbox-operate-arm64.zip or lambda-inbox-operate-x86_64.zip to deploy the function
     through which inboxctl reaches a private database. It is not deployed by default. The function gets
-    the architecture in the zip's name, or the value of architecture if the name has none.
+    the architecture in the zip's name, or the value of architecture if the name has none. Set handler only if your own zip needs it.
   TEXT
-  type        = object({ zip = string, hash = optional(string) })
+  type        = object({ zip = string, handler = optional(string, "bootstrap"), hash = optional(string) })
   default     = null
   validation {
     condition     = var.store == "postgres" || length(var.operate[*]) == 0

@@ -76,9 +76,15 @@ def wait_for_outputs(record: Record, stack_id: str) -> dict[str, str]:
 
     stack = wait_for("the stack", finished_stack, minutes=45)
     if stack["StackStatus"] != "CREATE_COMPLETE":
-        events = aws("cloudformation", "describe-stack-events", "--stack-name", stack_id)["StackEvents"]
-        for event in reversed(events):
-            if event.get("ResourceStatus") == "CREATE_FAILED":
-                raise Failed(f"{event['LogicalResourceId']}: {event.get('ResourceStatusReason')}")
-        raise Failed(f"{stack['StackStatus']}: {stack.get('StackStatusReason')}")
+        raise Failed(first_failure(stack_id) or f"{stack['StackStatus']}: {stack.get('StackStatusReason')}")
     return {output["OutputKey"]: output["OutputValue"] for output in stack["Outputs"]}
+
+
+def first_failure(stack_id: str) -> str:
+    """If a nested stack has failed, only its own events have the reason."""
+    for event in reversed(aws("cloudformation", "describe-stack-events", "--stack-name", stack_id)["StackEvents"]):
+        if event.get("ResourceStatus") == "CREATE_FAILED":
+            physical_id = event.get("PhysicalResourceId") or ""
+            is_nested = ":cloudformation:" in physical_id and physical_id != stack_id
+            return (is_nested and first_failure(physical_id)) or f"{event['LogicalResourceId']}: {event.get('ResourceStatusReason')}"
+    return ""

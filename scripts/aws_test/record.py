@@ -38,7 +38,7 @@ class Record:
         self._save()
 
     def fetch_retained_resources(self, stack_id: str) -> None:
-        """Asks CloudFormation for the resources that outlive this stack, and records them."""
+        """Asks CloudFormation for the resources that outlive this stack or its nested stacks, and records them."""
         for resource in aws("cloudformation", "list-stack-resources", "--stack-name", stack_id)["StackResourceSummaries"]:
             resource_type = resource["ResourceType"]
             physical_id = resource.get("PhysicalResourceId", "")
@@ -47,6 +47,8 @@ class Record:
                 self.add("queue", physical_id)
             elif resource_type == "AWS::Logs::LogGroup" and physical_id:
                 self.add("log group", physical_id)
+            elif resource_type == "AWS::CloudFormation::Stack" and physical_id.startswith("arn:"):
+                self.fetch_retained_resources(physical_id)
 
     def delete_file(self) -> None:
         (RECORDS / f"{self.prefix}.json").unlink(missing_ok=True)

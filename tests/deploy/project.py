@@ -143,6 +143,14 @@ class Project:
         (self._tools / "path" / program.name).symlink_to(program)
 
     def init(self, tool: str, source: str):
+        printed = self._run_program(f"init --tool {tool} --source {source} --store {self.store}")
+        self.next = [line.strip() for line in printed.splitlines() if line.startswith("  ")][-3:]
+
+    def add(self, consumer: str) -> str:
+        return self._run_program(f"add {consumer}")
+
+    def _run_program(self, arguments: str) -> str:
+        """Installs the language's command line, and runs it."""
         is_rust = self.language == "rust"
         found_at = repository() if self.origin == "git" else packages("crates" if is_rust else "packages")
         if is_rust:
@@ -150,9 +158,7 @@ class Project:
         else:
             self.run(INSTALL[self.language, self.origin], TOOLS=str(self._tools), INBOX_REPO=found_at, DIST=found_at)
         # The packages must find out by themselves where they came from.
-        options = f"--tool {tool} --source {source} --store {self.store}" + (f" --from '{found_at}'" if is_rust else "")
-        printed = self.run(f"{self._program} init {options}")
-        self.next = [line.strip() for line in printed.splitlines() if line.startswith("  ")][-3:]
+        return self.run(f"{self._program} {arguments}" + (f" --from '{found_at}'" if is_rust else ""))
 
     def install(self):
         """Types the first printed command, and keeps the PATH that it leaves. As on Debian, pip needs a virtual environment."""

@@ -7,7 +7,30 @@ from project import ROOT, Project
 
 sys.path.append(str(ROOT / "tests/manual"))
 
+from marked import marked
 from tutorial import Commands, Edit
+
+# MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
+# ignores AWS_ENDPOINT_URL.
+AWS_FOR_THE_EMULATOR = r"""
+aws() {
+  local arguments=() terms=.
+  while (($#)); do
+    if [[ $1 == --filter-pattern ]]; then
+      terms=$(xargs -n 1 <<<"$2" | sed 's/^?//')
+      shift 2
+    else
+      arguments+=("$1")
+      shift
+    fi
+  done
+  if [[ $terms == . ]]; then
+    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}"
+  else
+    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}" | grep -F "$terms"
+  fi
+}
+"""
 
 
 class Reader:
@@ -38,3 +61,20 @@ class Reader:
         assert edit.mode == "x" or file.exists(), f"the project has no {edit.file}"
         with file.open(edit.mode) as opened:
             opened.write(text)
+
+
+class Engineer:
+    """Has a shell that is set up as the page says, and nothing that tells where the database is."""
+
+    def __init__(self, project: Project):
+        self.project, self.shell = project, Reader(project, {})
+        self.shell.type(AWS_FOR_THE_EMULATOR)
+        self.run(marked("shell-outputs"), {"payments": project.name})
+        self.run(marked("shell-setup"))
+
+    def run(self, command: str, changes: dict[str, str] | None = None) -> str:
+        """Types a command of the manual. Returns its standard output."""
+        for said, typed in (changes or {}).items():
+            assert said in command, f"`{command}` has no `{said}`"
+            command = command.replace(said, typed)
+        return self.shell.type(command)

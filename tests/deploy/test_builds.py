@@ -24,8 +24,8 @@ class Builds(unittest.TestCase):
         project = Project("python", "git", self.addCleanup)
         self.build(project)
         template = (project.folder / "template.yaml").read_text()
-        self.assertIn("Runtime: python3.13", template)
-        self.assertIn("Architectures: [arm64]", template)
+        self.assertIn("Runtime: &Runtime python3.13", template)
+        self.assertIn("Architectures: [&Architecture arm64]", template)
         modules = {(it.suffixes[0], machine_of(it)) for it in project.folder.glob("dist/**/*.cpython-*.so")}
         self.assertEqual(modules, {(".cpython-313-aarch64-linux-gnu", ELF_MACHINE_ARM64)})
 
@@ -42,4 +42,4 @@ class Builds(unittest.TestCase):
         project.run("rm -rf target/lambda")
         self.build(project)
         built = {it.parent.name: machine_of(it) for it in project.folder.glob("target/lambda/*/bootstrap")}
-        self.assertEqual(built, dict.fromkeys([project.name, "migrate", "prune", "operate"], ELF_MACHINE_ARM64))
+        self.assertEqual(built, dict.fromkeys([project.name, "inbox_functions"], ELF_MACHINE_ARM64))

@@ -1,11 +1,13 @@
-"""An existing project without a schema.sql, deployed with the template, the dependency lines and the snippets of the guide."""
+"""An existing project that gets the inbox from the command `add` and its printed lines."""
 
+import re
 import subprocess
 import sys
 import zipfile
 
-from harness import ROOT, Case, aws, outputs_of
+from harness import ROOT, Case, aws
 from project import IS_ARM, TARGET, Project, repository
+from reader import Engineer
 
 sys.path.append(str(ROOT / "tests/manual"))
 
@@ -13,21 +15,61 @@ from marked import marked
 
 ARCHITECTURE = "arm64" if IS_ARM else "x86_64"
 PYTHON_HANDLER = """
+import os
+
 from lambda_inbox import create_inbox
 from lambda_inbox.connect import connect
 
-@create_inbox("orders", connect, key="/id").handler
+inbox = create_inbox("orders", connect, key="/id")
+
+@inbox.handler
 def handler(message, tx):
     tx.execute("INSERT INTO payment VALUES (%(id)s, %(account)s, %(amount)s)", message.body)
+    inbox.publish(tx, os.environ["RECEIPTS"], message.body["id"])
 """
 NODE_HANDLER = """
 import { createInbox } from 'lambda-inbox';
 import { databaseConfig } from 'lambda-inbox/connect';
 import pg from 'pg';
 
-export const handler = createInbox('orders', new pg.Pool(databaseConfig()), { key: '/id' }).handler(async ({ body }, tx) => {
+const inbox = createInbox('orders', new pg.Pool(databaseConfig()), { key: '/id' });
+
+export const handler = inbox.handler(async ({ body }, tx) => {
   await tx.query('INSERT INTO payment VALUES ($1, $2, $3)', [body.id, body.account, body.amount]);
+  await inbox.publish(tx, process.env.RECEIPTS, body.id);
 });
+"""
+RUST_HANDLER = """
+use lambda_inbox::outbox::{Outgoing, publish};
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{HandlerError, Inbox, Message, key::JsonPointer, lambda_runtime};
+
+async fn save(message: &Message<serde_json::Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+    let (body, insert) = (&message.body, sqlx::query("INSERT INTO payment VALUES ($1, $2, $3)"));
+    insert.bind(body["id"].as_str()).bind(body["account"].as_str()).bind(body["amount"].as_i64()).execute(&mut *tx).await?;
+    publish(tx, Outgoing::text(std::env::var("RECEIPTS")?, body["id"].as_str().unwrap())).await?;
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> Result<(), lambda_runtime::Error> {
+    let inbox = Inbox::builder_from_env("orders")?.key(JsonPointer::new("/id")).build()?;
+    lambda_inbox::run(inbox.handler(save)).await
+}
+"""
+RUST_MANIFEST = """
+[package]
+name = "orders"
+edition = "2024"
+
+[[bin]]
+name = "orders"
+path = "main.rs"
+
+[dependencies]
+lambda-inbox = { git = "URL", features = ["aws", "sns"] }
+serde_json = "1"
+tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 """
 
 
@@ -36,49 +78,76 @@ def with_our_url(line: str) -> str:
 
 
 class Existing(Case):
-    def build(self, language: str, runtime: str, sources: dict[str, str]) -> Project:
+    def build(self, language: str, runtime: str, sources: dict[str, str], operate: str = "") -> Project:
         project = Project(language, "git", self.addCleanup)
         project.database.query("CREATE TABLE payment (id text, account text, amount bigint)")
         (project.folder / "src").mkdir()
         for name, text in sources.items():
             (project.folder / "src" / name).write_text(text)
-        template = (ROOT / "deploy/existing-function.yaml").read_text()
-        (project.folder / "template.yaml").write_text(template.replace("python3.13", runtime).replace("5432", str(project.database.port)))
+        template = project.folder / "template.yaml"
+        function = f"{runtime}\n    Architectures: [{ARCHITECTURE}]"
+        template.write_text((ROOT / "tests/template/existing/template.yaml").read_text().replace("RUNTIME", function))
+        if language == "rust":
+            metadata = "    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: orders } }"
+            template.write_text(template.read_text().replace("  Orders:\n", f"  Orders:\n{metadata}\n"))
+            project.add_to_path(TARGET / "tools/sam/bin/cargo-lambda")
+            project.variables |= {"CARGO_TARGET_DIR": str(TARGET / "deploy-rust"), "SAM_BUILD_MODE": "debug"}
 
-        project.add_to_path(TARGET / "tools/sam/bin/sam")
-        project.run(f"'{project.inboxctl}' init parts --name orders --language {language} --from '{repository()}'")
-        project.run("cp -R parts/alarms.yaml parts/operate .")
-        subprocess.run([ROOT / "scripts/tool", "cfn-lint", project.folder / "template.yaml"], check=True)
-        self.assert_the_doctor_finds_nothing(project, "template.yaml", "alarms.yaml")
-        project.run("sam build", npm_config_allow_git="all")
+        for tool in "aws", "sam":
+            subprocess.run([ROOT / "scripts/tool", tool, "--version"], check=True, stdout=subprocess.DEVNULL)
+            project.add_to_path(TARGET / "tools" / tool / "bin" / tool)
+        printed = project.add("orders")
+        if operate:
+            project.run(f"strip -o inbox/operate/bootstrap '{TARGET}/debug/lambda-inbox-operate'")
+        port = project.database.port
+        printed += f"""
+Resources:
+  Orders: {{ Properties: {{ Environment: {{ Variables: {{ LAMBDA_INBOX_DB_PORT: "{port}" }} }} }} }}
+  LambdaInbox: {{ Properties: {{ Parameters: {{ DatabasePort: "{port}", {operate} }} }} }}
+"""
+        add_lines = [ROOT / "scripts/tool", "sam-python", ROOT / "tests/template/printed_lines.py", template]
+        subprocess.run(add_lines, input=printed, text=True, check=True)
+        self.assert_the_doctor_finds_nothing(project, "template.yaml")
+        validate, build, self.deploy_command = re.findall(r"(?m)^  (sam .*)", printed)
+        project.run(f"{validate} && {build}")
         return project
 
-    def deploy_and_verify(self, project: Project, **parameters: str) -> dict[str, str]:
+    def deploy_and_verify(self, project: Project) -> dict[str, str]:
+        """Returns the variables that an engineer on call gets."""
         database = project.database
-        parameters |= {"DatabaseHost": database.host, "DatabaseName": database.name, "DatabaseSecretArn": database.secret_arn}
-        parameters |= {"SubnetIds": "subnet-00000001", "SecurityGroupIds": "sg-00000001", "AlarmTopicArn": "none"}
-        overrides = " ".join(f"{name}={value}" for name, value in parameters.items())
-        options = f"--stack-name {project.name} --resolve-s3 --capabilities CAPABILITY_IAM CAPABILITY_AUTO_EXPAND"
-        project.run(f"sam deploy {options} --parameter-overrides {overrides}", SAM_CLI_POLL_DELAY="0.3")
-        outputs = outputs_of(project.name)
-        queue = aws("sqs").get_queue_attributes(QueueUrl=outputs["QueueUrl"], AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
+        parameters = {"Host": database.host, "Name": database.name, "SecretArn": database.secret_arn}
+        overrides = " ".join(f"InboxDatabase{name}={value}" for name, value in parameters.items())
+        answers = f"--stack-name {project.name} --resolve-s3 --parameter-overrides {overrides} InboxAlarmTopicArn=none"
+        project.run(self.deploy_command.replace("--guided", answers), SAM_CLI_POLL_DELAY="0.3")
+        outputs = dict(re.findall(r"(?m)^([A-Z][a-z]\w+)=(.*)", Engineer(project).run("env")))
+        queue = aws("sqs").get_queue_attributes(QueueUrl=outputs["OrdersUrl"], AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
+        self.assertEqual(outputs["ConsumerName"], "orders")
+        self.assertEqual(outputs["QueueUrl"].split("/")[-2:], queue.split(":")[-2:])
         self.assert_books_once(project, queue)
+
+        def receipts():
+            return aws("sqs").receive_message(QueueUrl=outputs["ReceiptsUrl"], MaxNumberOfMessages=10, VisibilityTimeout=0).get("Messages", [])
+
+        self.wait_for(outputs["ConsumerFunctionName"], "Both receipts", lambda: sorted(it["Body"] for it in receipts()) == ["p-1", "p-2"])
         self.assert_is_verified(project, outputs["VerifyCommand"])
         return outputs
 
     def test_python_without_the_operate_function(self):
-        requirements = f"{with_our_url(marked('dependency-python'))}\npsycopg[binary]\n"
-        sources = {"app.py": PYTHON_HANDLER, "operations.py": marked("migrate-function-python"), "requirements.txt": requirements}
+        sources = {"app.py": PYTHON_HANDLER, "requirements.txt": f"{with_our_url(marked('dependency-python'))}\npsycopg[binary]\n"}
         project = self.build("python", "python{}.{}".format(*sys.version_info), sources)
         self.assertNotIn("OperateFunctionName", self.deploy_and_verify(project))
 
     def test_node_with_the_operate_function(self):
         manifest = f'{{"name": "orders", "version": "1.0.0", "dependencies": {{{with_our_url(marked("dependency-node"))}, "pg": "^8"}}}}'
-        sources = {"app.mjs": NODE_HANDLER, "operations.mjs": marked("migrate-function-ts"), "package.json": manifest}
-        project = self.build("typescript", "nodejs24.x", sources)
-        project.run(f"strip -o operate/bootstrap '{TARGET}/debug/lambda-inbox-operate'")
-        function = self.deploy_and_verify(project, Operate=ARCHITECTURE)["OperateFunctionName"]
+        sources = {"app.mjs": NODE_HANDLER, "package.json": manifest, ".npmrc": "allow-git=all"}
+        project = self.build("typescript", "nodejs24.x", sources, operate=f"Operate: {ARCHITECTURE}")
+        function = self.deploy_and_verify(project)["OperateFunctionName"]
         self.assertEqual(aws("lambda").get_function_configuration(FunctionName=function)["Architectures"], [ARCHITECTURE])
+        self.assertIn("orders", project.run(f"'{project.inboxctl}' explain p-1 --function {function}"))
+
+    def test_rust_with_a_build_method(self):
+        project = self.build("rust", "provided.al2023", {"main.rs": RUST_HANDLER, "Cargo.toml": with_our_url(RUST_MANIFEST)})
+        function = self.deploy_and_verify(project)["OperateFunctionName"]
         self.assertIn("orders", project.run(f"'{project.inboxctl}' explain p-1 --function {function}"))
 
     def test_the_rust_snippet_creates_the_tables(self):

@@ -74,7 +74,7 @@ class Templates(unittest.TestCase):
             folder = scratch() / f"{language}-{source}-{store}"
             options = ["--tool", "sam", "--language", language, "--source", source, "--store", store, "--from", ROOT]
             subprocess.run(["node", ROOT / "packages/node/cli/main.js", "init", folder, *options], check=True, stdout=subprocess.DEVNULL)
-            files = [folder / "alarms.yaml", folder / "template.yaml"]
+            files = [file for file in sorted(folder.glob("*.yaml")) if file.name != "database.yaml"]
             templates += files
             with self.subTest(language=language, source=source, store=store):
                 doctor = [Project.inboxctl, "doctor", "--json", *(f"--template={it}" for it in files)]

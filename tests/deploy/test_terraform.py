@@ -202,7 +202,7 @@ class Files(unittest.TestCase):
             calls[name] = {"source": f"./{name}", "alarm_topic_arn": "none"}
             calls[name] |= {"database": {"secret_arn": SECRET}} if store == "postgres" else {}
             # A Rust project reads its zips already for `validate`.
-            for binary in (name, "migrate", "prune", "operate"):
+            for binary in (name, "inbox_functions"):
                 (folder / name / "target/lambda" / binary).mkdir(parents=True)
                 (folder / name / "target/lambda" / binary / "bootstrap.zip").touch()
         run(folder, tofu(), "fmt", "-check", "-diff", "-recursive")

@@ -14,7 +14,7 @@ from pathlib import Path
 from project import IS_ARM, ROOT, TARGET
 
 # The files that contain the build command, and the paths of the functions.
-FILES = {"sam": ("README.md", "template.yaml"), "cdk": ("cdk.json", "app.ts"), "terraform": ("README.md", "main.tf")}
+FILES = {"sam": ("README.md", "[ti]*.yaml"), "cdk": ("cdk.json", "app.ts"), "terraform": ("README.md", "main.tf")}
 MAIN = 'fn main() { const { assert!(cfg!(panic = "unwind")) } }'
 
 
@@ -43,7 +43,7 @@ class Workspace(unittest.TestCase):
         sections = re.findall(r"(?m)^\[(?:package|profile\.release)\]\n(?:.+\n)+", (generated / "Cargo.toml").read_text())
         (package / "Cargo.toml").write_text("".join(sections))
 
-        commands, deployment = ((generated / name).read_text() for name in FILES[tool])
+        commands, deployment = ("".join(file.read_text() for file in generated.glob(pattern)) for pattern in FILES[tool])
         build = re.search(r'cargo lambda build[^&"\n]*', commands)[0]
         ran = subprocess.run(build.split(), cwd=package, env=variables, capture_output=True, text=True, check=False)
         self.assertEqual(ran.returncode, 0, ran.stderr)

@@ -46,9 +46,8 @@ class ToolWithCalls(unittest.TestCase):
         project.add_second_consumer("handler.handler", "handler.handler")
         (project.folder / "src/handler.py").write_text(HANDLER)
         (project.folder / "test.sh").write_text(TEST)
-        with project.edited(
-            "template.yaml", 'LAMBDA_INBOX_DB_PORT: "5432"', 'LAMBDA_INBOX_DB_PORT: "5432"\n        LAMBDA_INBOX_SCHEMA: shop'
-        ):
+        self.enterContext(project.edited("template.yaml", "KeyRetention:", "Schema: shop\n        KeyRetention:"))
+        with project.edited("template.yaml", 'LAMBDA_INBOX_PROBES: "on"', "LAMBDA_INBOX_SCHEMA: shop"):
             output = project.run("sh localstack.sh sh -e test.sh")
         self.assertEqual(output.count('"result": "deleted"'), 3, output)
         self.assertEqual([(project.folder / name).read_text() for name in ("quick", "slow")], ["charged", "charged"])

@@ -222,6 +222,32 @@ class ToolOnExistingProject(Case):
             commands = self.commands_for("Rust with `BuildMethod`").replace("/NAME", name)
             self.assertIn('"deleted"', self.shell(f"unset CARGO_TARGET_DIR\n{commands}"))
 
+    def test_a_project_with_the_lines_of_add_processes_a_message_once_and_publishes_it(self):
+        handler = """
+import os
+from lambda_inbox import create_inbox
+from lambda_inbox.connect import connect
+
+inbox = create_inbox("orders", connect, key="/id")
+
+@inbox.handler
+def handler(message, tx):
+    inbox.publish(tx, os.environ["RECEIPTS"], "receipt " + message.body["id"])
+"""
+        test = """
+            inbox-stack send "$OrdersQueue" '{"id": "o-4"}' --redeliver
+            inbox-stack receive "$ReceiptsQueue"
+            inbox-stack invoke "$PruneFunctionName" '{"dry_run": true}'
+        """
+        existing = (ROOT / "tests/template/existing/template.yaml").read_text().replace("RUNTIME", "python3.13")
+        requirements = f"git+{ROOT.as_uri()}#subdirectory=packages/python\npsycopg[binary]\n"
+        self.write({"template.yaml": existing, "src/app.py": handler, "src/requirements.txt": requirements, "test.sh": test})
+        add_lines = f"{ROOT}/scripts/tool sam-python {ROOT}/tests/template/printed_lines.py $PWD/template.yaml"
+        self.shell(f"node {ROOT}/packages/node/cli/main.js add orders --from {ROOT} | {add_lines}")
+        build, option = re.search(r"\| Python \| `(.*?)` \| `(.*?)`", marked("localstack-added")).groups()
+        commands = self.commands_for("Python with").replace(SEND, f"{option} sh -e test.sh")
+        self.assertRegex(self.shell(f"{build}\n{commands}"), '(?s)"deleted", "receives": 2.*receipt o-4.*"orders"')
+
     def test_the_sdk_recipe_migrates_and_finds_a_missing_key(self):
         project = Project(self.folder / "shop", "python")
         project.use_installed_tool()

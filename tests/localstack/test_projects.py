@@ -19,7 +19,7 @@ NO_PARTIAL_RESPONSES = (
     "",
     "Add FunctionResponseTypes.*dead-lettered",
 )
-WRONG_CONSUMER = ("template.yaml", 'CONSUMERS: "web-shop"', 'CONSUMERS: "other"', "without repetitions.*local-Prune")
+WRONG_CONSUMER = ("template.yaml", 'ConsumerName: "web-shop"', 'ConsumerName: "other"', "without repetitions.*-Prune")
 ROW_OF_A_FAILURE = r"p-2.,\s+(\+\s+)?.p-3"
 SECOND_ROW = r"p-1.,\s+(\+\s+)?.p-1"
 
@@ -119,14 +119,14 @@ class Generated(Case):
     def test_the_schedule_runs_the_prune(self):
         project = Project(self.folder(), "python")
         project.use_installed_tool()
-        with project.edited("template.yaml", "rate(1 hour)", "rate(1 minute)"):
+        with project.edited("inbox.yaml", "rate(1 hour)", "rate(1 minute)"):
             project.run(f"sh localstack.sh {sys.executable} {ROOT}/tests/localstack/scheduled_prune.py")
 
     def test_the_manual_adds_migrations_and_a_second_consumer_to_a_rust_project(self):
         project = self.rust_project()
         commands, migrate, build_script = marked("sqlx-add"), marked("sqlx-migrate-function"), marked("sqlx-build-script")
         project.run(commands)
-        (project.folder / "src/bin/migrate.rs").write_text(migrate)
+        (project.folder / "src/bin/inbox_functions.rs").write_text(migrate)
         (project.folder / "build.rs").write_text(build_script)
         project.add_second_consumer("lambda/web-shop", "lambda/refunds")
         project.run("sed 's/web-shop/refunds/; s/INTO payment/INTO refund/' src/main.rs >src/bin/refunds.rs")

@@ -173,13 +173,6 @@ class Tool(unittest.TestCase):
         self.project.run("sh build.sh $(uname -m | sed s/arm64/aarch64/) 3.10")
         self.assertRegex(self.project.run(f"{TOOL} true", code=3), "built for cpython-310.*but your python3 is cpython-3")
 
-    def test_the_template_for_an_existing_function_passes_the_generated_test(self):
-        shutil.copy(ROOT / "deploy/existing-function.yaml", self.project.folder / "template.yaml")
-        self.project.run("sed s/web-shop/orders/ src/handler.py >src/app.py")
-        self.enterContext(self.project.edited("tests/stack.py", "web-shop", "orders"))
-        with self.project.edited("localstack.sh", "--code dist=", "--code src="):
-            self.assertIn("1 passed", self.project.run(self.project.command))
-
     def test_several_consumers_and_the_outbox(self):
         self.project.add_second_consumer("handler.handler", "refunds.handler")
         self.write("src/refunds.py", REFUNDS)

@@ -97,8 +97,9 @@ class Functions(unittest.TestCase):
             "AWS_SECRET_ACCESS_KEY": "test",
             "AWS_EC2_METADATA_DISABLED": "true",
         }
+        program = "inbox_functions" if binary in ("migrate", "prune", "operate") else binary
         with tempfile.TemporaryFile("w+") as log:
-            function = Environment([BUILD / "debug" / binary], self.folder, defaults | variables, log)
+            function = Environment([BUILD / "debug" / program], self.folder, defaults | {"_HANDLER": binary} | variables, log)
             function.api.RequestHandlerClass = RuntimeApiWithNull
             try:
                 response = function.invoke(event)

@@ -54,9 +54,11 @@ def keep_keys_for_14_days(folder: Path, store: str = "postgres") -> None:
     set_value(dead_letters, after='(?:DeadLetters[:\']|"dead_letters")')
     if template.name == "app.ts":
         replace(template, r"InboxConsumer\(stack, 'Inbox', \{", rf"\g<0> {keys[0]}, {source[0]},")
-    else:
-        for setting in keys + (source if store == "postgres" else []):
+    elif store == "postgres":
+        for setting in keys[:1] + source:
             set_value(setting)
+    else:
+        set_value(keys[-1])
     ages = re.search(r"from (\d+) and (\d+) days to (\d+) and (\d+)", marked("retention-test-ages")).groups()
     for test in folder.glob("tests/stack.*"):
         for old, new in zip(ages[:2], ages[2:]):

@@ -3,6 +3,7 @@
 
 use crate::call::{Common, Error, has_database};
 use crate::commands::init::Init;
+use crate::commands::init::add::Add;
 use crate::commands::key::KeyCommand;
 use crate::commands::sandbox::Sandbox;
 use crate::commands::{
@@ -73,6 +74,9 @@ impl Cli {
                 let visible = option.clone().hide(false);
                 match (name.as_str(), option.get_id().as_str()) {
                     ("completions", _) | ("key" | "init" | "sandbox", "function") => None,
+                    ("add", "function") => Some(visible.value_name("ID").help(
+                        "The consumer's logical ID, if several functions read SQS queues",
+                    )),
                     ("verify", "function") => Some(visible.help(
                         "The optional lambda-inbox-operate function (not the consumer), which is used to check the database",
                     )),
@@ -208,6 +212,7 @@ pub(crate) enum Command {
     },
     Key(KeyCommand),
     Init(Init),
+    Add(Add),
     Sandbox(Sandbox),
     /// Print a shell completion script
     #[command(after_help = "Examples:
@@ -254,6 +259,7 @@ impl Command {
             Self::Calls { command, yes } => calls::run(common, command, yes).await,
             Self::Key(command) => command.run(common).await,
             Self::Init(command) => command.run(common),
+            Self::Add(command) => command.run(common),
             Self::Sandbox(command) => command.run(common),
             Self::Completions { shell } => {
                 // `generate` panics if it cannot write.
@@ -282,6 +288,7 @@ impl Command {
             }
             | Self::Key(_)
             | Self::Init(_)
+            | Self::Add(_)
             | Self::Sandbox(_)
             | Self::Redrive { .. }
             | Self::Completions { .. } => {}

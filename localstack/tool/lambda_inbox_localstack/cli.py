@@ -1,8 +1,8 @@
 """Deploys a SAM or CDK template to LocalStack with a new Postgres database, runs a command, and removes everything.
 
-The command gets each stack output and each queue's URL (under its logical ID) as an environment variable, the
-database as DATABASE_URL, and the program `inbox-stack`, which sends a message and waits for its result. Without a
-command, the stack stays up until Ctrl-C.
+The command gets each stack output, each ...FunctionName output of a nested stack, and each queue's URL (under its
+logical ID) as an environment variable. It also gets the database as DATABASE_URL, and the program `inbox-stack`,
+which sends a message and waits for its result. Without a command, the stack stays up until Ctrl-C.
 
 The database is created on the server in DATABASE_URL if that is on localhost, and otherwise on a temporary server.
 The exit code is the command's, or 3 if the stack could not be set up.

@@ -55,16 +55,21 @@ def no_echo_values(templates: dict[str, Template], parameters: dict[str, dict[st
 
 def _choose(declared: dict[str, Any], given: dict[str, str]) -> dict[str, str]:
     required = {name for name, parameter in declared.items() if "Default" not in parameter}
-    chosen = {name: value for name, value in PROVIDED.items() if name in declared}
-    chosen |= {name: value for name, value in NETWORK.items() if name in required}
+    chosen = {name: value for name, value in _with_prefixed(PROVIDED).items() if name in declared}
+    chosen |= {name: value for name, value in _with_prefixed(NETWORK).items() if name in required}
     chosen = {name: value for name, value in chosen.items() if not _is_from_ssm(declared[name])} | given
     if missing := sorted(required - chosen.keys()):
         raise Failure(f"the template needs more parameters. Pass {' '.join(f'--parameter {name}=VALUE' for name in missing)}.")
     return {name: value for name, value in chosen.items() if name in declared}
 
 
+def _with_prefixed(values: dict[str, str]) -> dict[str, str]:
+    """The command `add` prefixes its parameters, so that they can't collide with the user's."""
+    return values | {f"Inbox{name}": value for name, value in values.items()}
+
+
 def deploy(templates: dict[str, Template], parameters: dict[str, dict[str, str]], database: dict[str, str]) -> dict[str, str]:
-    """Deploys the stacks in order. Returns their outputs, and the URL of each queue under its logical ID."""
+    """Deploys the stacks in order. Returns their outputs, their nested functions, and the URL of each queue under its logical ID."""
     login = {name: value for name, value in database.items() if name != "url"} | {"port": int(database["port"])}
     # Existing tests may pass {dbname} as the secret's name.
     _aws("secretsmanager").create_secret(Name=database["dbname"], SecretString=json.dumps(login))
@@ -81,7 +86,7 @@ def deploy(templates: dict[str, Template], parameters: dict[str, dict[str, str]]
     for stack, template in templates.items():
         outputs |= _create(stack, template, {name: fill(value) for name, value in parameters[stack].items()})
         values |= outputs
-    return _queue_urls() | outputs
+    return _nested_function_names() | _queue_urls() | outputs
 
 
 def migrate(template: Template, outputs: dict[str, str], state: Path) -> None:
@@ -188,6 +193,12 @@ def _events() -> list[dict[str, Any]]:
         for event in reversed(stacks.describe_stack_events(StackName=stack["StackId"])["StackEvents"])
     ]
     return sorted(events, key=lambda event: event["Timestamp"])
+
+
+def _nested_function_names() -> dict[str, str]:
+    """Returns the outputs with which inbox.yaml and alarms.yaml name functions. Their queue URLs would only be valid on AWS."""
+    outputs = [output for stack in _aws("cloudformation").describe_stacks()["Stacks"] for output in stack.get("Outputs", [])]
+    return {output["OutputKey"]: output["OutputValue"] for output in outputs if output["OutputKey"].endswith("FunctionName")}
 
 
 def _queue_urls() -> dict[str, str]:

@@ -12,13 +12,14 @@ options and variables:
 starting from our test:
   Copy the stack test and localstack.sh from a generated project, and adapt the script's build lines and its --code
   option. In Rust, also copy .cargo/config.toml and the [[test]] section of Cargo.toml. The script expects a binary
-  named migrate. If you set LAMBDA_INBOX_SCHEMA, also change lambda_inbox.inbox in the test's queries.
+  named inbox_functions. If you set LAMBDA_INBOX_SCHEMA, also change lambda_inbox.inbox in the test's queries.
 
   Node functions, including the CDK construct's, get @aws-sdk from your node_modules. Install each client that they
   use, such as @aws-sdk/client-secrets-manager for the database's secret and @aws-sdk/client-sqs for the relay.
 
 the database:
-  The tool sets these parameters. If yours have other names, use a placeholder, as in --parameter 'DbSecret={secret}'.
+  The tool sets these parameters, also if their names start with Inbox. If yours have other names, use a placeholder,
+  as in --parameter 'DbSecret={secret}'.
 
     DatabaseUrl                                {url}, whose login is also available as {username} and {password}
     DatabaseHost, DatabasePort, DatabaseName   {host}, {port}, {dbname}

@@ -8,6 +8,7 @@ const { existsSync, readFileSync } = require('node:fs');
 const { parseArgs } = require('node:util');
 const { migrationStatement } = require('../migrate');
 const { init } = require('./init');
+const { add } = require('./init/add');
 const { invoke } = require('./invoke');
 const { citusScript, migrate, script } = require('./migrate');
 
@@ -20,6 +21,11 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
     --store STORE       the database for the keys and the handler's writes: postgres (default) or dynamodb
     --language NAME     typescript (default), python or rust
     --from PLACE        lambda-inbox's git URL, or \`make dist\` output (default: this tool's install source, or INBOX_REPO)
+  add CONSUMER          add the migration, the prune and the alarms to an existing SAM project
+    --template FILE     your SAM template (default: template.yaml, .yml or .json)
+    --function ID       the consumer's logical ID, if several functions read SQS queues
+    --publish-to ID     a queue or topic that the handler publishes to; can be repeated (default: those in its variables and policies)
+    --from PLACE        as for init
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql
     --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
@@ -80,6 +86,7 @@ async function run(command, args) {
     return 0;
   }
   if (command === 'init') return init(args, usage);
+  if (command === 'add') return add(args, usage);
   if (command === 'migrate') {
     const flag = /** @type {const} */ ({ type: 'boolean' });
     const { values } = parseArgs({ args, options: { print: flag, 'print-statement': flag, 'print-citus': flag } });

@@ -138,21 +138,11 @@ class EachProgram(Case):
                 (["new", "--tool", "cdk", "--source", "kafka"], 2, "give --tool sam"),
                 (["new", "--store", "dynamodb", "--source", "kinesis"], 2, "only SQS, not --source kinesis: give"),
                 (["2027"], 2, "give --name"),
-                (["--name", "prune"], 2, "not be migrate, prune or lambda-inbox"),
-                (["--name", "operate", "--language", "rust"], 2, "for its operate function: give --name"),
+                (["--name", "lambda-inbox"], 2, "not be lambda-inbox"),
             ]:
                 with self.subTest(program=program, arguments=arguments):
                     self.assertIn(fix, self.init(program, folder, *arguments, code=code).stderr)
                     self.assertEqual(contents(folder), {"README.md": b"mine"})
-
-    def test_the_name_operate_is_refused_only_if_the_project_has_such_a_binary(self):
-        for tool in "sam", "cdk", "terraform":
-            for store in "postgres", "dynamodb":
-                options = ["--language", "rust", "--tool", tool, "--store", store, "--from", URL]
-                self.init("node", folder := self.folder(), *options)
-                code = 2 if (folder / "src/bin/operate.rs").exists() else 0
-                for program in PROGRAMS:
-                    self.init(program, self.folder(), "--name", "operate", *options, code=code)
 
     def test_a_project_with_a_stack_test_gets_the_localstack_wheel(self):
         dist, wheel = self.dist(), f"lambda_inbox_localstack-{VERSION}-py3-none-any.whl"

@@ -22,8 +22,8 @@ const CHOICES = {
   store: ['postgres', 'dynamodb'],
 };
 
-/** The name must suit AWS, npm and cargo, and differ from the project's other functions. */
-const NAME = /^(?!(migrate|prune|lambda-inbox)$)(?=.{1,40}$)[a-z][a-z0-9]*(-[a-z0-9]+)*$/;
+/** The name must suit AWS, npm and cargo, and differ from the project's dependency. */
+const NAME = /^(?!lambda-inbox$)(?=.{1,40}$)[a-z][a-z0-9]*(-[a-z0-9]+)*$/;
 
 /**
  * Returns the exit code.
@@ -47,7 +47,7 @@ function init(args, usage) {
     accessSync(manifest, constants.W_OK);
     files.delete('package.json');
   }
-  const paths = write(folder, files, origin.dist ?? '', vendor);
+  const paths = write(folder, files, origin.dist ?? '', vendor, 'name a new folder');
   if (merged) writeFileSync(manifest, merged);
 
   console.log(`Wrote the consumer "${name}":\n${paths.map((path) => `  ${path}\n`).join('')}`);
@@ -70,13 +70,9 @@ function problemWith(choices) {
     return `the inbox on DynamoDB reads only SQS, not --source ${choices.source}: give --source sqs or fifo, or --store postgres`;
   }
   if (BROKERS.includes(choices.source) && choices.tool !== 'sam') return `only the SAM template supports ${choices.source}: give --tool sam`;
-  const hasOperateBinary = choices.language === 'rust' && choices.store === 'postgres' && choices.tool !== 'cdk';
-  if (choices.name === 'operate' && hasOperateBinary) {
-    return 'a Rust project reserves the name "operate" for its operate function: give --name another value';
-  }
   if (NAME.test(choices.name)) return undefined;
   const fix = 'give --name a value of up to 40 lower-case letters, digits and hyphens, such as payments';
-  return `"${choices.name}" cannot be the consumer's name: ${fix}. It must begin with a letter, and not be migrate, prune or lambda-inbox`;
+  return `"${choices.name}" cannot be the consumer's name: ${fix}. It must begin with a letter, and not be lambda-inbox`;
 }
 
 module.exports = { init };

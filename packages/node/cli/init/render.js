@@ -9,34 +9,43 @@ const { dirname, resolve } = require('node:path');
 /** @typedef {{ name: string, language: string, tool: string, source: string, store: string }} Choices */
 
 /**
- * Returns the text of each file by its path, the files of `make dist` that the project needs, and the next commands.
- * @type {(choices: Choices, origin: Origin, destination: string) => { files: Map<string, string>, vendor: string[], next: string }}
+ * The text of each file by its path, the files of `make dist` that the project needs, and the next commands.
+ * @typedef {{ files: Map<string, string>, vendor: string[], next: string }} Project
  */
-function render({ name, language, tool, source, store }, { dist, url = '', commit = '' }, destination) {
-  const templates = JSON.parse(readFileSync(`${__dirname}/templates.json`, 'utf8'));
-  const words = [language, tool, source, `on-${store}`, dist ? 'dist' : 'git', commit && 'pinned'];
+
+/** @type {(choices: Choices, origin: Origin, destination: string) => Project} */
+function render({ name, language, tool, source, store }, origin, destination) {
+  const words = [language, tool, source, `on-${store}`];
   const cargoConfig = `${destination}/.cargo/config.toml`;
   if (existsSync(cargoConfig) && !readFileSync(cargoConfig).includes('test-stack')) words.push('own-cargo-config');
-  if (url.startsWith('file:')) words.push('local-clone');
+  if (origin.url?.startsWith('file:')) words.push('local-clone');
   if (language === 'rust' && isInWorkspace(resolve(destination))) words.push('in-workspace');
-  /** @type {Record<string, string>} */
-  const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()), url, commit };
-  const vendor = [];
-  for (const [, key, value] of fill(templates.values, words, values).matchAll(/^(\w+)=(.*)/gm)) {
-    if (key === 'vendor' || (key === 'vendor_if_present' && existsSync(`${dist}/${value}`))) vendor.push(value);
-    else values[key] = value;
-  }
+  const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()) };
+  return renderTemplates(['common/', `${language}/`, `${tool}/`], words, values, origin);
+}
+
+/**
+ * Renders the templates whose paths start with one of `prefixes`.
+ * @type {(prefixes: string[], words: string[], values: Record<string, string>, origin: Origin) => Project}
+ */
+function renderTemplates(prefixes, words, values, { dist, url = '', commit = '' }) {
+  const templates = JSON.parse(readFileSync(`${__dirname}/templates.json`, 'utf8'));
+  words = [...words, dist ? 'dist' : 'git', commit && 'pinned'];
+  values = { ...values, url, commit };
+  const settings = [...fill(templates.values, words, values).matchAll(/^(\w+)=(.*)/gm)].map(([, key, value]) => [key, value]);
+  values = { ...Object.fromEntries(settings), ...values };
 
   const files = new Map();
-  for (const folder of ['common', language, tool]) {
-    for (const key of Object.keys(templates).filter((key) => key.startsWith(`${folder}/`))) {
-      const [path, text] = [key.slice(folder.length + 1), fill(templates[key], words, values)];
+  for (const prefix of prefixes) {
+    for (const key of Object.keys(templates).filter((key) => key.startsWith(prefix))) {
+      const [path, text] = [key.slice(key.indexOf('/') + 1), fill(templates[key], words, values)];
       if (text.trim()) files.set(path, (files.get(path) ?? '') + text);
     }
   }
   const next = files.get('NEXT');
   files.delete('NEXT');
-  return { files, vendor, next };
+  const vendor = settings.filter(([key, file]) => key === 'vendor' || (key === 'vendor_if_present' && existsSync(`${dist}/${file}`)));
+  return { files, vendor: vendor.map(([, file]) => file), next };
 }
 
 /** @type {(folder: string) => boolean} */
@@ -62,4 +71,4 @@ function fill(template, words, values) {
   return text.replace(/@@(\w+)@@/g, (whole, key) => values[key] ?? whole);
 }
 
-module.exports = { render };
+module.exports = { render, renderTemplates };

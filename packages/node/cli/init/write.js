@@ -10,10 +10,10 @@ const { dirname, join, resolve } = require('node:path');
 const ARCHIVE = /\.(crate|tar\.gz)$/;
 
 /**
- * Returns the paths of the project's files.
- * @type {(folder: string, texts: Map<string, string>, dist: string, vendor: string[]) => string[]}
+ * Returns the paths of the project's files. `remedy` is the advice if some of them exist.
+ * @type {(folder: string, texts: Map<string, string>, dist: string, vendor: string[], remedy: string) => string[]}
  */
-function write(folder, texts, dist, vendor) {
+function write(folder, texts, dist, vendor, remedy) {
   const files = new Map([...texts].map(([path, text]) => [path, Buffer.from(text)]));
   const archives = new Set();
   for (const name of vendor) {
@@ -25,7 +25,7 @@ function write(folder, texts, dist, vendor) {
   const paths = [...files.keys()].sort();
   for (const path of paths) checkFolder(dirname(resolve(folder, path)));
   const taken = paths.filter((path) => isTaken(resolve(folder, path), files.get(path)));
-  if (taken.length) throw new Error(`init never overwrites files, and the folder has ${taken.join(', ')}: name a new folder`);
+  if (taken.length) throw new Error(`this command never overwrites files, and the folder has ${taken.join(', ')}: ${remedy}`);
 
   const made = [];
   try {

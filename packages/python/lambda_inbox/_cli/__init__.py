@@ -11,6 +11,7 @@ from .. import Incomplete
 from .._core.ground.migration_script import citus_script, schema_name
 from ..migrate import migrate, migration_script, migration_statement
 from .init import add_init_options, init
+from .init.add import add, define_add_options
 from .invoke import invoke
 from .output import EXIT_CLOSED_PIPE, tolerate_closed_pipe
 from .prune import prune
@@ -56,6 +57,8 @@ def _run() -> int:
     try:
         if arguments.command == "init":
             return init(arguments)
+        if arguments.command == "add":
+            return add(arguments)
         if arguments.command == "invoke":
             return invoke(arguments.file, arguments.handler)
         if arguments.command == "prune":
@@ -95,6 +98,7 @@ def _parser() -> argparse.ArgumentParser:
         return commands.add_parser(name, help=text, description=text)
 
     add_init_options(command("init", "generate a project with a handler, a test and a deployment"))
+    define_add_options(command("add", "add the migration, the prune and the alarms to an existing SAM project"))
     one = command("migrate", "create or upgrade the tables in DATABASE_URL, with your psycopg, psycopg2 or asyncpg")
     one.add_argument("--print", action="store_true", help="change nothing, and print a script for psql")
     one.add_argument(

@@ -5,7 +5,10 @@
 //! migrate and prune functions are two more handlers in the project's code, so they need no
 //! separate build.
 
+pub(crate) mod add;
+mod consumer;
 mod origin;
+mod outline;
 mod render;
 mod write;
 
@@ -77,7 +80,8 @@ impl Init {
             &origin,
             &self.folder,
         )?;
-        let paths = write::write(&self.folder, &project, Path::new(&origin.dist))?;
+        let dist = Path::new(&origin.dist);
+        let paths = write::write(&self.folder, &project, dist, "name a new folder")?;
 
         if common.json {
             let next = next_for_json(&project.next);
@@ -113,22 +117,15 @@ impl Init {
             );
             return Ok(Some(problem));
         }
-        let has_operate_binary =
-            self.language == "rust" && self.store == "postgres" && self.tool != "cdk";
-        if name == "operate" && has_operate_binary {
-            let problem = "a Rust project reserves the name \"operate\" for its operate function: give --name another value";
-            return Ok(Some(problem.to_owned()));
-        }
-        // The name must be valid for AWS, npm and Cargo, and differ from the names of the project's
-        // other functions.
+        // The name must be valid for AWS, npm and Cargo, and differ from the project's dependency.
         let is_valid = Regex::new("^[a-z][a-z0-9]*(-[a-z0-9]+)*$")?.is_match(name)
             && name.len() <= 40
-            && !["migrate", "prune", "lambda-inbox"].contains(&name);
+            && name != "lambda-inbox";
         Ok((!is_valid).then(|| {
             format!(
                 "\"{name}\" cannot be the consumer's name: give --name a value of up to 40 lower-case letters, digits and hyphens, \
                  such as payments. \
-                 It must begin with a letter, and not be migrate, prune or lambda-inbox"
+                 It must begin with a letter, and not be lambda-inbox"
             )
         }))
     }

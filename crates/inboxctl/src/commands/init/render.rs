@@ -9,7 +9,7 @@ use std::path::{Component, Path};
 
 const TEMPLATES: &str = include_str!("../../../init/templates.json");
 
-type StringMap = BTreeMap<String, String>;
+pub(super) type StringMap = BTreeMap<String, String>;
 
 /// A rendered project that has not been written to disk yet.
 pub(super) struct Project {
@@ -30,15 +30,8 @@ pub(super) fn render(
     origin: &Origin,
     destination: &Path,
 ) -> Result<Project, Error> {
-    let templates: StringMap = serde_json::from_str(TEMPLATES)?;
     let store = format!("on-{store}");
     let mut tags = vec![language, tool, source, &store];
-    tags.push(if origin.dist.is_empty() {
-        "git"
-    } else {
-        "dist"
-    });
-    tags.extend((!origin.commit.is_empty()).then_some("pinned"));
     let cargo_config = std::fs::read_to_string(destination.join(".cargo/config.toml"));
     if cargo_config.is_ok_and(|text| !text.contains("test-stack")) {
         tags.push("own-cargo-config");
@@ -46,14 +39,33 @@ pub(super) fn render(
     tags.extend(origin.url.starts_with("file:").then_some("local-clone"));
     tags.extend(is_in_workspace(destination)?.then_some("in-workspace"));
     let capitalize = |word: &str| word[..1].to_uppercase() + &word[1..];
-    let mut values = StringMap::from([
+    let values = StringMap::from([
         ("name".into(), name.to_owned()),
         ("Name".into(), name.split('-').map(capitalize).collect()),
-        ("url".into(), origin.url.clone()),
-        ("commit".into(), origin.commit.clone()),
     ]);
+    let prefixes = ["common/", &format!("{language}/"), &format!("{tool}/")];
+    render_templates(&prefixes, tags, values, origin)
+}
+
+/// Renders the templates whose paths start with one of `prefixes`.
+pub(super) fn render_templates(
+    prefixes: &[&str],
+    mut tags: Vec<&str>,
+    mut given: StringMap,
+    origin: &Origin,
+) -> Result<Project, Error> {
+    let templates: StringMap = serde_json::from_str(TEMPLATES)?;
+    tags.push(if origin.dist.is_empty() {
+        "git"
+    } else {
+        "dist"
+    });
+    tags.extend((!origin.commit.is_empty()).then_some("pinned"));
+    given.insert("url".into(), origin.url.clone());
+    given.insert("commit".into(), origin.commit.clone());
+    let mut values = StringMap::new();
     let mut vendor = Vec::new();
-    let settings = render_template(&templates["values"], &tags, &values)?;
+    let settings = render_template(&templates["values"], &tags, &given)?;
     for setting in Regex::new(r"(?m)^(\w+)=(.*)")?.captures_iter(&settings) {
         let is_present = || Path::new(&origin.dist).join(&setting[2]).exists();
         if &setting[1] == "vendor" || (&setting[1] == "vendor_if_present" && is_present()) {
@@ -62,13 +74,12 @@ pub(super) fn render(
             values.insert(setting[1].to_owned(), setting[2].to_owned());
         }
     }
+    values.extend(given);
 
     let mut files = StringMap::new();
-    for folder in ["common", language, tool] {
-        for (key, template) in &templates {
-            let Some(path) = key.strip_prefix(&format!("{folder}/")) else {
-                continue;
-            };
+    for prefix in prefixes {
+        for (key, template) in templates.iter().filter(|(key, _)| key.starts_with(prefix)) {
+            let (_, path) = key.split_once('/').unwrap_or_default();
             let text = render_template(template, &tags, &values)?;
             if !text.trim().is_empty() {
                 files.entry(path.to_owned()).or_default().push_str(&text);

@@ -17,9 +17,14 @@ enum Content {
 /// Writes the project into `folder`, and returns the paths of its files. `dist` is the folder that
 /// holds the artifacts in `project.vendor`.
 ///
-/// Fails if it would overwrite anything. If a write fails, everything that was created so far is
-/// removed.
-pub(super) fn write(folder: &Path, project: &Project, dist: &Path) -> Result<Vec<String>, Error> {
+/// Fails with the advice in `remedy` if it would overwrite anything. If a write fails, everything
+/// that was created so far is removed.
+pub(super) fn write(
+    folder: &Path,
+    project: &Project,
+    dist: &Path,
+    remedy: &str,
+) -> Result<Vec<String>, Error> {
     let mut files = BTreeMap::new();
     for (path, text) in &project.files {
         files.insert(path.clone(), Content::Bytes(text.clone().into_bytes()));
@@ -45,7 +50,7 @@ pub(super) fn write(folder: &Path, project: &Project, dist: &Path) -> Result<Vec
     if !conflicts.is_empty() {
         let conflicts = conflicts.join(", ");
         return Err(format!(
-            "init never overwrites files, and the folder has {conflicts}: name a new folder"
+            "this command never overwrites files, and the folder has {conflicts}: {remedy}"
         )
         .into());
     }

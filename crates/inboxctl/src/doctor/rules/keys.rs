@@ -136,16 +136,15 @@ pub(super) fn check_prunes(
     streams.retain(|stream| !stream.common.function.is_on_redis_or_dynamodb());
     let mut prunes: Vec<&Function> = prunes_of(deployment).collect();
     if prunes.is_empty() {
-        // The prune may be in another stack. Use it only if there is exactly one, because there is
-        // no way to choose among several.
+        // The prune may be in another stack, such as a nested inbox.yaml. Use that stack only if
+        // there is exactly one, because there is no way to choose among several.
         mappings.retain(|mapping| mapping.function.has_inbox());
         streams.retain(|stream| stream.common.function.has_inbox());
-        let mut other_prunes = deployments.iter().flat_map(prunes_of);
-        prunes.extend(
-            other_prunes
-                .next()
-                .filter(|_| other_prunes.next().is_none()),
-        );
+        let mut stacks = deployments
+            .iter()
+            .filter(|other| prunes_of(other).next().is_some());
+        let only_stack = stacks.next().filter(|_| stacks.next().is_none());
+        prunes.extend(only_stack.into_iter().flat_map(prunes_of));
     }
     if mappings.is_empty() && streams.is_empty() {
         return;

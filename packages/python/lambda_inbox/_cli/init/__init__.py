@@ -18,8 +18,8 @@ CHOICES = {
     "language": ["python", "typescript", "rust"],
 }
 
-# The name must suit AWS, npm and cargo, and differ from the project's other functions.
-NAME = r"(?!(migrate|prune|lambda-inbox)$)(?=.{1,40}$)[a-z][a-z0-9]*(-[a-z0-9]+)*"
+# The name must suit AWS, npm and cargo, and differ from the project's dependency.
+NAME = r"(?!lambda-inbox$)(?=.{1,40}$)[a-z][a-z0-9]*(-[a-z0-9]+)*"
 
 
 def add_init_options(parser: argparse.ArgumentParser) -> None:
@@ -45,18 +45,15 @@ def init(arguments: argparse.Namespace) -> int:
         )
     if arguments.source in BROKERS and arguments.tool != "sam":
         arguments.refuse(f"only the SAM template supports {arguments.source}: give --tool sam")
-    has_operate_binary = arguments.language == "rust" and arguments.store == "postgres" and arguments.tool != "cdk"
-    if name == "operate" and has_operate_binary:
-        arguments.refuse('a Rust project reserves the name "operate" for its operate function: give --name another value')
     if not re.fullmatch(NAME, name):
         arguments.refuse(
             f'"{name}" cannot be the consumer\'s name: give --name a value of up to 40 lower-case letters, digits and hyphens, '
-            "such as payments. It must begin with a letter, and not be migrate, prune or lambda-inbox"
+            "such as payments. It must begin with a letter, and not be lambda-inbox"
         )
 
     origin = find_origin(arguments.place)
     project = render(name, arguments.language, arguments.tool, arguments.source, arguments.store, origin, folder)
-    paths = write(folder, project.files, origin.dist, project.vendor)
+    paths = write(folder, project.files, origin.dist, project.vendor, "name a new folder")
 
     print(f'Wrote the consumer "{name}":', *paths, sep="\n  ")
     where = "" if folder == "." else f"in {folder}, "

@@ -20,8 +20,7 @@ class Project(NamedTuple):
 
 
 def render(name: str, language: str, tool: str, source: str, store: str, origin: Origin, destination: str) -> Project:
-    templates = json.loads(Path(__file__).with_name("templates.json").read_text("utf-8"))
-    words = {language, tool, source, f"on-{store}", "dist" if origin.dist else "git", "pinned" if origin.commit else ""}
+    words = {language, tool, source, f"on-{store}"}
     cargo_config = Path(destination, ".cargo/config.toml")
     if cargo_config.exists() and b"test-stack" not in cargo_config.read_bytes():
         words.add("own-cargo-config")
@@ -29,15 +28,23 @@ def render(name: str, language: str, tool: str, source: str, store: str, origin:
         words.add("local-clone")
     if language == "rust" and any(map(_is_workspace, Path(os.path.abspath(destination)).parents)):
         words.add("in-workspace")
-    values = {"name": name, "Name": "".join(map(str.capitalize, name.split("-"))), "url": origin.url, "commit": origin.commit}
+    values = {"name": name, "Name": "".join(map(str.capitalize, name.split("-")))}
+    return render_templates(("common/", f"{language}/", f"{tool}/"), words, values, origin)
+
+
+def render_templates(prefixes: tuple[str, ...], words: set[str], values: dict[str, str], origin: Origin) -> Project:
+    """Renders the templates whose paths start with one of `prefixes`."""
+    templates = json.loads(Path(__file__).with_name("templates.json").read_text("utf-8"))
+    words = words | {"dist" if origin.dist else "git", "pinned" if origin.commit else ""}
+    values = values | {"url": origin.url, "commit": origin.commit}
     settings = re.findall(r"(?m)^(\w+)=(.*)", _fill(templates["values"], words, values))
-    values.update(settings)
+    values = dict(settings) | values
 
     files: dict[str, str] = {}
-    for folder in "common", language, tool:
+    for prefix in prefixes:
         for key, template in templates.items():
-            its_folder, _, path = key.partition("/")
-            if its_folder == folder and (text := _fill(template, words, values)).strip():
+            if key.startswith(prefix) and (text := _fill(template, words, values)).strip():
+                path = key.partition("/")[2]
                 files[path] = files.get(path, "") + text
     commands = files.pop("NEXT")
     vendor = [value for key, value in settings if key == "vendor" or (key == "vendor_if_present" and Path(origin.dist, value).exists())]

@@ -12,8 +12,8 @@ from pathlib import Path
 ARCHIVE = r"\.(crate|tar\.gz)$"
 
 
-def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str]) -> list[str]:
-    """Returns the paths of the project's files."""
+def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str], remedy: str) -> list[str]:
+    """Returns the paths of the project's files. `remedy` is the advice if some of them exist."""
     files = {path: text.encode() for path, text in texts.items()}
     archives = set()
     for name in vendor:
@@ -28,7 +28,7 @@ def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str]) -> l
             if parent.is_file():
                 raise RuntimeError(f"{parent} is a file: name a new folder")
     if taken := [path for path in sorted(files) if _is_taken(Path(folder, path), files[path])]:
-        raise RuntimeError(f"init never overwrites files, and the folder has {', '.join(taken)}: name a new folder")
+        raise RuntimeError(f"this command never overwrites files, and the folder has {', '.join(taken)}: {remedy}")
 
     made = []
     try:
