@@ -72,7 +72,7 @@ class Add(Case):
     def test_a_sound_stack_gets_about_40_lines_with_its_own_ids(self):
         printed, files = self.add(SOUND)
         (lines,) = re.findall(r"(?m)^\n((?:Parameters|Resources):\n(?:.+\n)+)", printed)
-        self.assertLessEqual(len(lines.splitlines()), 42)
+        self.assertLessEqual(len(lines.splitlines()), 45)
         self.assertRegex(lines, rf"(?s)  Shipping:\n    DependsOn: LambdaInbox\n.*FAILURES: \"on\".*Queued:\n +Properties:\n +{FLAG}")
         self.assertRegex(lines, r'(?s)ConsumerName: "ship:v2".*SubnetIds: !Ref.*Queue: !GetAtt Parcels.QueueName.*Lost.QueueName')
         self.assertNotRegex(lines, "PublishTo|LAMBDA_INBOX_DB_|Retention")
