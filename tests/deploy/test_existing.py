@@ -1,5 +1,6 @@
 """An existing project that gets the inbox from the command `add` and its printed lines."""
 
+import os
 import re
 import subprocess
 import sys
@@ -107,9 +108,8 @@ Resources:
 """
         add_lines = [ROOT / "scripts/tool", "sam-python", ROOT / "tests/template/printed_lines.py", template]
         subprocess.run(add_lines, input=printed, text=True, check=True)
-        self.assert_the_doctor_finds_nothing(project, "template.yaml")
-        validate, build, self.deploy_command = re.findall(r"(?m)^  (sam .*)", printed)
-        project.run(f"{validate} && {build}")
+        *check_and_build, self.deploy_command = re.findall(r"(?m)^  ((?:sam|inboxctl) .*)", printed)
+        project.run("\n".join(check_and_build), PATH=f"{project.variables['PATH']}{os.pathsep}{project.inboxctl.parent}")
         return project
 
     def deploy_and_verify(self, project: Project) -> dict[str, str]:

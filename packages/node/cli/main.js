@@ -24,7 +24,7 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
   add CONSUMER          add the migration, the prune and the alarms to an existing SAM project
     --template FILE     your SAM template (default: template.yaml, .yml or .json)
     --function ID       the consumer's logical ID, if several functions read SQS queues
-    --publish-to ID     a queue or topic that the handler publishes to; can be repeated (default: those in its variables and policies)
+    --publish-to ID|ARN a queue or topic that the handler publishes to; can be repeated (default: those that it refers to)
     --from PLACE        as for init
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql

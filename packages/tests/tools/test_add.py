@@ -76,7 +76,7 @@ class Add(Case):
         self.assertRegex(lines, rf"(?s)  Shipping:\n    DependsOn: LambdaInbox\n.*FAILURES: \"on\".*Queued:\n +Properties:\n +{FLAG}")
         self.assertRegex(lines, r'(?s)ConsumerName: "ship:v2".*SubnetIds: !Ref.*Queue: !GetAtt Parcels.QueueName.*Lost.QueueName')
         self.assertNotRegex(lines, "PublishTo|LAMBDA_INBOX_DB_|Retention")
-        self.assertRegex(files["inbox/inbox.yaml"], "(?s)Default: arm64.*Default: nodejs22.x")
+        self.assertRegex(files["inbox/inbox.yaml"], "(?s)Default: arm64.*Default: nodejs24.x")
         self.assertIn("EvaluationPeriods: 12 # The periods must cover", files["inbox/alarms.yaml"])
 
     def test_an_ordinary_stack_also_gets_a_connection_its_destination_and_safe_queue_settings(self):
@@ -90,8 +90,8 @@ class Add(Case):
         self.assertEqual(self.add(SOUND.lstrip().replace("\n", "\r\n").encode("utf-8-sig"))[0], expected)
 
     def test_the_user_can_name_the_destinations(self):
-        printed, _ = self.add(SOUND, "--publish-to", "Audit", "--publish-to", "Notices")
-        self.assertIn('PublishTo: !Join [",", [!GetAtt Audit.Arn, !Ref Notices]]', printed)
+        printed, _ = self.add(SOUND, "--publish-to", "Audit", "--publish-to", "Notices", "--publish-to", "arn:aws:sqs:eu-west-1:1:a.fifo")
+        self.assertIn('PublishTo: !Join [",", [!GetAtt Audit.Arn, !Ref Notices, arn:aws:sqs:eu-west-1:1:a.fifo]]', printed)
         self.assertIn("logical ID of a queue or topic", self.add(SOUND, "--publish-to", "Shipping", code=3)[0])
 
     def test_keys_outlive_a_queue_whose_retention_is_long_or_unknown(self):
@@ -110,13 +110,15 @@ class Add(Case):
             "Mailer": function,
             "Imported": mapping("Billing", {"Fn::ImportValue": "invoices"}),
             "Clicks": mapping("Billing", "arn:aws:kinesis:eu-west-1:1:stream/clicks", StartingPosition="LATEST"),
-            "Second": mapping("Billing", {"Ref": "QueueArn"}),
+            "Live": {"Type": "AWS::Lambda::Alias", "Properties": {"FunctionName": {"Ref": "Billing"}}},
+            "Flagged": mapping("Billing", {"Ref": "QueueArn"}, FunctionResponseTypes=["ReportBatchItemFailures"]),
+            "Second": mapping("Live", {"Ref": "QueueArn"}),
             "Mails": mapping("Mailer", {"Ref": "QueueArn"}),
         }
         template = json.dumps({"Resources": resources}, indent="\t")
         options = {"file": "stacks/app.json"}
         refusal, files = self.add(template, "--template", "stacks/app.json", code=3, **options)
-        self.assertIn("give --function one of the functions that read an SQS queue: Billing, Mailer", refusal)
+        self.assertIn("with --function: Billing, Mailer", refusal)
         self.assertEqual(list(files), ["stacks/app.json"])
 
         printed, files = self.add(template, "--template", "stacks/app.json", "--function", "Billing", **options)
@@ -137,12 +139,33 @@ class Add(Case):
         for program in PROGRAMS:
             (folder := self.folder()).joinpath("template.yml").write_text(SOUND)
             self.assertEqual(command(program, "add", 'say "hi"', "--from", URL, cwd=folder).returncode, 2)
-            for _ in range(2):
-                self.assertEqual(command(program, "add", "ship", "--from", URL, cwd=folder).returncode, 0)
-            (folder / "inbox/inbox.yaml").write_text("edited")
-            before = contents(folder)
-            self.assertIn("has inbox.yaml: move them away", command(program, "add", "ship", "--from", URL, cwd=folder).stderr)
-            self.assertEqual(contents(folder), before)
+            (folder / "inbox").mkdir()
+            for file, expected in ("alarms.yaml", "has alarms.yaml: rename"), ("inbox.yaml", "(?s)Kept the existing.*LambdaInbox:"):
+                (folder / "inbox" / file).write_text("mine")
+                before = contents(folder)
+                ran = command(program, "add", "ship", "--from", URL, cwd=folder)
+                self.assertRegex(ran.stdout + ran.stderr, expected)
+                self.assertEqual(contents(folder), before)
+
+    def test_a_mapping_that_might_invoke_the_consumer_is_never_left_without_the_flag(self):
+        by_name = "    Hidden: {Type: AWS::Lambda::EventSourceMapping, Properties: {FunctionName: shipping-live}}\n"
+        for template in SOUND + by_name, SOUND.replace("Api: {Type: HttpApi}", "Hidden: *queued"):
+            self.assertIn("cannot tell whether Hidden invokes your consumer", self.add(template, code=3)[0])
+
+    def test_the_functions_condition_alias_and_shared_variables_count(self):
+        template = SOUND.replace("        Type: AWS::Serverless::Function", "        Condition: 'Ships'\n        Type: AWS::Serverless::Function")
+        template = template.replace("DATABASE_URL", "DYNAMODB_TABLE").replace("Runtime: nodejs22.x", "Runtime: python3.8")
+        template += """Globals:
+  Function:
+    AutoPublishAlias: blue-1
+    DeadLetterQueue: {Type: SQS, TargetArn: !GetAtt Audit.Arn}
+    Environment: {Variables: {NOTICES: !Ref Notices, FAILURES: !Ref Audit}}
+"""
+        printed, files = self.add(template)
+        self.assertEqual(printed.count("    Condition: Ships\n"), 3)
+        self.assertRegex(printed, r"(?s)LAMBDA_INBOX_DB_HOST.*PublishTo: !Ref Notices\n.*verify \${Shipping}:blue-1 ")
+        self.assertIn("${Consumer}:blue-1", files["inbox/alarms.yaml"])
+        self.assertIn("Default: python3.13", files["inbox/inbox.yaml"])
 
     def test_the_manuals_handlers_are_those_that_add_writes(self):
         for template, file, sample in (SOUND, "mjs", marked("migrate-function-ts")), (EXISTING, "py", marked("migrate-function-python")):

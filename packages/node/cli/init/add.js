@@ -1,6 +1,6 @@
 'use strict';
 
-// The command `add`. inboxctl and the Python package have it too, and write and print the same bytes.
+// The command `add`. inboxctl and the Python package have it too, with the same results.
 
 const { existsSync, readFileSync, statSync } = require('node:fs');
 const { dirname, join } = require('node:path');
@@ -32,9 +32,9 @@ function add(args, usage) {
   const origin = findOrigin(given.from);
   const { files, vendor, next } = renderTemplates(TEMPLATES, words, { ...values, name, template }, origin);
   const folder = join(dirname(template), 'inbox');
-  const paths = write(folder, files, origin.dist ?? '', vendor, 'move them away, and merge your changes afterwards');
-
-  process.stdout.write(`Wrote ${folder}:\n  ${paths.join('\n  ')}\n\n${next}`);
+  if (existsSync(join(folder, 'inbox.yaml'))) console.log(`Kept the existing files in ${folder}.`);
+  else console.log([`Wrote ${folder}:`, ...write(folder, files, origin.dist ?? '', vendor, 'rename or remove them')].join('\n  '));
+  process.stdout.write(`\n${next}`);
   return 0;
 }
 

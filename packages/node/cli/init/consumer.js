@@ -1,15 +1,14 @@
 'use strict';
 
-// Finds the SQS consumer in a user's SAM template, and describes it in the words and values of the templates of `add`.
+// Describes a user's SQS consumer in the words and values of the templates of `add`.
 
+const { findMappings, flagLines } = require('./mappings');
 const { entries, hasType, reference, value, withoutComments } = require('./outline');
 
 /** @typedef {Map<string, string>} Resources */
 /** @typedef {{ words: string[], values: Record<string, string> }} Description */
-/** @typedef {{ consumer: string, name: string, isEvent: boolean, text: string }} Mapping An SQS event of a function, or else a resource of its own. */
 
 const LANGUAGES = { nodejs: 'typescript', python: 'python', provided: 'rust' };
-const FLAG = 'FunctionResponseTypes: [ReportBatchItemFailures]';
 /** In seconds. SQS keeps messages for four days by default. */
 const [DEFAULT_RETENTION, LONGEST_RETENTION] = [345_600, 1_209_600];
 
@@ -17,71 +16,45 @@ const [DEFAULT_RETENTION, LONGEST_RETENTION] = [345_600, 1_209_600];
 function describeConsumer(template, chosen, destinations) {
   template = withoutComments(template);
   const resources = entries(template, 'Resources');
-  const mappings = mappingsOf(resources, chosen);
+  const mappings = findMappings(resources, chosen);
   const { consumer } = mappings[0];
   const resource = resources.get(consumer) ?? '';
   const settings = resource + (entries(template, 'Globals').get('Function') ?? '');
   const sources = mappings.map(({ text }) => reference(text, '(?:Queue|EventSourceArn)'));
-  const advisedVisibility = 6 * number(settings, 'Timeout', 3) + number(mappings[0].text, 'MaximumBatchingWindowInSeconds', 0);
-  const { words, values } = describeQueue(resources, sources[0], advisedVisibility);
+  const window = number(mappings[0].text, 'MaximumBatchingWindowInSeconds', 0);
+  const { words, values } = describeQueue(resources, sources[0], 6 * number(settings, 'Timeout', 3) + window);
 
   if (!destinations.length) {
-    const properties = entries(resource, 'Properties');
-    const references = `${properties.get('Environment')}${properties.get('Policies')}`.matchAll(/(?:Ref|GetAtt|\$\{)\W*(\w+)/g);
-    const used = [...references].map(([, name]) => name).filter((name) => ![...sources, values.dlq].includes(name));
-    destinations = [...resources.keys()].filter((name) => used.includes(name) && arnOf(resources, name));
+    const used = [...settings.matchAll(/(?:Ref|GetAtt|\$\{)\W*(\w+)/g)].map(([, name]) => name);
+    const others = [...sources, values.dlq, ...['TargetArn', 'Destination', 'Topic'].map((key) => reference(settings, key))];
+    destinations = [...resources.keys()].filter((name) => used.includes(name) && !others.includes(name) && arnOf(resources, name));
   }
-  const arns = destinations.map((name) => arnOf(resources, name));
-  if (arns.includes('')) throw new Error('--publish-to takes the logical ID of a queue or topic in the template');
+  const arns = destinations.map((name) => (/^arn:[\w:.-]+$/.test(name) ? name : arnOf(resources, name)));
+  if (arns.includes('')) throw new Error('--publish-to takes an ARN, or the logical ID of a queue or topic in the template');
 
-  const runtime = value(settings, 'Runtime');
-  const language = Object.entries(LANGUAGES).find(([prefix]) => runtime.startsWith(prefix))?.[1];
+  const [runtime, alias] = [value(settings, 'Runtime'), value(settings, 'AutoPublishAlias')];
+  values.condition = /\w+/.exec(entries(resource).get('Condition') ?? '')?.[0] ?? '';
   const facts = {
     x86_64: value(settings, 'Architectures') !== 'arm64',
     'in-vpc': value(settings, 'VpcConfig'),
-    'own-role': value(settings, 'Role'),
-    'sam-builds': value(settings, 'BuildMethod'),
-    unconnected: !/DATABASE|DB_|_DB|PGHOST|POSTGRES|SECRET/.test(settings),
+    'own-role': entries(resource, 'Properties').has('Role'),
+    'has-build-method': value(settings, 'BuildMethod'),
+    'needs-connection': !/\b(DB_|PG[A-Z_]|RDS_)|DATABASE|POSTGRES|LAMBDA_INBOX_DB_/.test(settings),
     publishes: arns.length,
+    conditional: values.condition,
+    'long-retention': sources.length > 1,
   };
-  words.push('add', 'on-postgres', language ?? 'typescript', ...trueWords(facts));
-  if (language) values.runtime = runtime;
+  const language = Object.entries(LANGUAGES).find(([prefix]) => runtime.startsWith(prefix))?.[1] ?? 'typescript';
+  words.push('add', 'on-postgres', language, ...trueWords(facts));
+  // `sam build` needs the matching Python, which the user only has for their own runtime.
+  if (/^python3\.(9|\d\d)$/.test(runtime)) values.runtime = runtime;
+  values.alias = alias && !entries(template, 'Parameters').has(alias) ? `:${alias}` : '';
   values.destinations = arns.length === 1 ? arns[0] : `!Join [",", [${arns.join(', ')}]]`;
   return { words, values: { ...values, function: consumer, mappings: flagLines(mappings) } };
 }
 
-/** @type {(resources: Resources, chosen?: string) => Mapping[]} */
-function mappingsOf(resources, chosen) {
-  /** @type {Mapping[]} */
-  const mappings = [];
-  for (const [name, resource] of resources) {
-    for (const [event, text] of entries(resource, 'Properties', 'Events')) {
-      if (hasType(text, 'SQS')) mappings.push({ consumer: name, name: event, isEvent: true, text });
-    }
-    if (hasType(resource, 'AWS::Lambda::EventSourceMapping') && !value(resource, '(?:StartingPosition|Queues)')) {
-      mappings.push({ consumer: reference(resource, 'FunctionName'), name, isEvent: false, text: resource });
-    }
-  }
-  const functions = [...resources.keys()].filter((name) => mappings.some(({ consumer }) => consumer === name));
-  if (!functions.length) throw new Error('no function in the template reads an SQS queue: add an SQS event in block style, or give another --template');
-  if (chosen === undefined ? functions.length > 1 : !functions.includes(chosen)) {
-    throw new Error(`give --function one of the functions that read an SQS queue: ${functions.join(', ')}`);
-  }
-  return mappings.filter(({ consumer }) => consumer === (chosen ?? functions[0]));
-}
-
 /**
- * The variable covers all of a function's mappings, so each of them needs the flag.
- * @type {(mappings: Mapping[]) => string}
- */
-function flagLines(mappings) {
-  const events = mappings.filter(({ isEvent }) => isEvent).map(({ name }) => `        ${name}:\n          Properties:\n            ${FLAG}`);
-  const resources = mappings.filter(({ isEvent }) => !isEvent).map(({ name }) => `  ${name}:\n    Properties:\n      ${FLAG}`);
-  return [...(events.length ? ['      Events:', ...events] : []), ...resources].join('\n');
-}
-
-/**
- * A setting that isn't a plain number is never called too low, and its retention counts as the longest.
+ * A setting that isn't a plain number is assumed to be high enough, and such a retention to be the longest.
  * @type {(resources: Resources, name: string, advisedVisibility: number) => Description}
  */
 function describeQueue(resources, name, advisedVisibility) {

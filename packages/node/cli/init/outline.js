@@ -27,7 +27,7 @@ function entries(text, ...path) {
  * @type {(text: string, key: string) => string}
  */
 function value(text, key) {
-  return new RegExp(String.raw`\b${key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.]+)`).exec(text)?.[1] ?? '';
+  return new RegExp(String.raw`\b${key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.-]+)`).exec(text)?.[1] ?? '';
 }
 
 /**

@@ -1,5 +1,6 @@
 //! `inboxctl add`: adds the inbox to an existing SAM project. The Node and Python packages have
-//! this command too, and all three must write and print the same bytes.
+//! this command too, with the same results. If the function's runtime is none of our languages,
+//! each program uses its own.
 
 use super::origin::Origin;
 use super::{consumer, render, write};
@@ -28,8 +29,8 @@ pub(crate) struct Add {
     /// Your SAM template [default: template.yaml, .yml or .json]
     #[arg(long, value_name = "FILE")]
     template: Option<PathBuf>,
-    /// A queue or topic that the handler publishes to; can be repeated [default: those in its variables and policies]
-    #[arg(long, value_name = "ID")]
+    /// A queue or topic that the handler publishes to; can be repeated [default: those that it refers to]
+    #[arg(long, value_name = "ID|ARN")]
     publish_to: Vec<String>,
     /// Where the functions get lambda-inbox, as for init
     #[arg(long, value_name = "URL|FOLDER")]
@@ -54,15 +55,19 @@ impl Add {
         let origin = Origin::find(self.from)?;
         let project = render::render_templates(&TEMPLATES, tags, values, &origin)?;
         let folder = path.with_file_name("inbox");
-        let remedy = "move them away, and merge your changes afterwards";
-        let files = write::write(&folder, &project, Path::new(&origin.dist), remedy)?;
+        let dist = Path::new(&origin.dist);
+        let files = match folder.join("inbox.yaml").exists() {
+            true => Vec::new(),
+            false => write::write(&folder, &project, dist, "rename or remove them")?,
+        };
 
-        let next = project.next;
+        let (folder, next) = (folder.display().to_string(), project.next);
         if common.json {
             print::json(&serde_json::json!({ "folder": folder, "files": files, "next": next }))?;
+        } else if files.is_empty() {
+            print!("Kept the existing files in {folder}.\n\n{next}");
         } else {
-            let (folder, files) = (folder.display(), files.join("\n  "));
-            print!("Wrote {folder}:\n  {files}\n\n{next}");
+            print!("Wrote {folder}:\n  {}\n\n{next}", files.join("\n  "));
         }
         Ok(ExitCode::SUCCESS)
     }

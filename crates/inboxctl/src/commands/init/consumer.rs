@@ -1,29 +1,15 @@
-//! Finds the SQS consumer in a user's SAM template, and describes it in the tags and values of the
-//! templates of `add`.
+//! Describes a user's SQS consumer in the tags and values of the templates of `add`.
 
+use super::mappings;
 use super::outline::{Entries, has_type, reference, regex, value, without_comments};
 use super::render::StringMap;
 
-const LANGUAGES: [(&str, &str); 3] = [
-    ("nodejs", "typescript"),
-    ("python", "python"),
-    ("provided", "rust"),
-];
-const FLAG: &str = "FunctionResponseTypes: [ReportBatchItemFailures]";
 const QUEUE: &str = "AWS::SQS::Queue";
 /// SQS keeps messages for four days by default.
 const DEFAULT_RETENTION_S: u64 = 345_600;
 const LONGEST_RETENTION_S: u64 = 1_209_600;
 
 type Description = (Vec<&'static str>, StringMap);
-
-/// An SQS event of a function, or else a resource of its own.
-struct Mapping {
-    function: String,
-    name: String,
-    is_event: bool,
-    text: String,
-}
 
 pub(super) fn describe(
     template: &str,
@@ -32,7 +18,7 @@ pub(super) fn describe(
 ) -> Result<Description, String> {
     let template = Entries::of(&without_comments(template));
     let resources = template.below("Resources");
-    let mappings = mappings_of(&resources, function)?;
+    let mappings = mappings::find(&resources, function)?;
     let function = &mappings[0].function;
     let settings = resources.text(function).to_owned() + template.below("Globals").text("Function");
     let sources = mappings.iter().map(|mapping| &mapping.text);
@@ -41,124 +27,79 @@ pub(super) fn describe(
     let advised_visibility = 6 * number(&settings, "Timeout", 3) + window;
     let (mut tags, mut values) = describe_queue(&resources, sources[0], advised_visibility);
 
-    let arns: Option<Vec<_>> = destinations
-        .iter()
-        .map(|name| arn_of(&resources, name))
-        .collect();
-    let mut arns =
-        arns.ok_or("--publish-to takes the logical ID of a queue or topic in the template")?;
+    let mut arns = given_arns(&resources, destinations)?;
     if arns.is_empty() {
-        let properties = resources.below(function).below("Properties");
-        let text = properties.text("Environment").to_owned() + properties.text("Policies");
-        let references = regex(r"(?:Ref|GetAtt|\$\{)\W*(\w+)");
-        let is_used = |name: &&str| {
-            references
-                .captures_iter(&text)
-                .any(|groups| &groups[1] == *name)
-        };
-        let others = resources
-            .keys()
-            .filter(|name| !sources.contains(name) && *name != values["dlq"]);
-        arns.extend(
-            others
-                .filter(is_used)
-                .filter_map(|name| arn_of(&resources, name)),
-        );
+        let own_queues = [sources.as_slice(), &[&values["dlq"]]].concat();
+        arns = referenced_arns(&resources, &settings, &own_queues);
     }
-
     let runtime = value(&settings, "Runtime");
-    let language = LANGUAGES
-        .iter()
-        .find(|(prefix, _)| runtime.starts_with(prefix));
+    let language = match runtime {
+        _ if runtime.starts_with("nodejs") => "typescript",
+        _ if runtime.starts_with("python") => "python",
+        _ => "rust",
+    };
+    let resource = resources.below(function);
+    let condition = resource.text("Condition");
+    let condition = condition.trim_matches([' ', '\n', '"', '\'', ',']);
+    let connection = regex(r"\b(DB_|PG[A-Z_]|RDS_)|DATABASE|POSTGRES|LAMBDA_INBOX_DB_");
     let has = |key| !value(&settings, key).is_empty();
-    let connection = regex("DATABASE|DB_|_DB|PGHOST|POSTGRES|SECRET");
-    tags.extend([
-        "add",
-        "on-postgres",
-        language.map_or("rust", |(_, language)| language),
-    ]);
+    tags.extend(["add", "on-postgres", language]);
     tags.extend(true_tags([
         ("x86_64", value(&settings, "Architectures") != "arm64"),
         ("in-vpc", has("VpcConfig")),
-        ("own-role", has("Role")),
-        ("sam-builds", has("BuildMethod")),
-        ("unconnected", !connection.is_match(&settings)),
+        ("own-role", resource.below("Properties").has("Role")),
+        ("has-build-method", has("BuildMethod")),
+        ("needs-connection", !connection.is_match(&settings)),
         ("publishes", !arns.is_empty()),
+        ("conditional", !condition.is_empty()),
+        ("long-retention", sources.len() > 1),
     ]));
+    // `sam build` needs the matching Python, which the user only has for their own runtime.
+    if regex(r"^python3\.(9|\d\d)$").is_match(runtime) {
+        values.insert("runtime".into(), runtime.to_owned());
+    }
+    let alias = match value(&settings, "AutoPublishAlias") {
+        alias if alias.is_empty() || template.below("Parameters").has(alias) => String::new(),
+        alias => format!(":{alias}"),
+    };
     let destinations = match arns.as_slice() {
         [arn] => arn.clone(),
         _ => format!(r#"!Join [",", [{}]]"#, arns.join(", ")),
     };
-    values.extend(language.map(|_| ("runtime".into(), runtime.to_owned())));
+    values.insert("alias".into(), alias);
+    values.insert("condition".into(), condition.to_owned());
     values.insert("destinations".into(), destinations);
     values.insert("function".into(), function.clone());
-    values.insert("mappings".into(), flag_lines(&mappings));
+    values.insert("mappings".into(), mappings::flag_lines(&mappings));
     Ok((tags, values))
 }
 
-/// Returns the consumer's mappings, of which there is at least one.
-fn mappings_of(resources: &Entries, chosen: Option<&str>) -> Result<Vec<Mapping>, String> {
-    let mut mappings = Vec::new();
-    for (id, resource) in &resources.0 {
-        for (name, text) in Entries::of(resource).below("Properties").below("Events").0 {
-            if has_type(&text, "SQS") {
-                mappings.push(Mapping {
-                    function: id.clone(),
-                    name,
-                    is_event: true,
-                    text,
-                });
-            }
-        }
-        if has_type(resource, "AWS::Lambda::EventSourceMapping")
-            && value(resource, "(?:StartingPosition|Queues)").is_empty()
-        {
-            let function = reference(resource, "FunctionName").to_owned();
-            mappings.push(Mapping {
-                function,
-                name: id.clone(),
-                is_event: false,
-                text: resource.clone(),
-            });
-        }
-    }
-    let is_consumer = |id: &&str| mappings.iter().any(|mapping| mapping.function == *id);
-    let functions: Vec<&str> = resources.keys().filter(is_consumer).collect();
-    let function = match (chosen, functions.as_slice()) {
-        (_, []) => Err(
-            "no function in the template reads an SQS queue: add an SQS event in block \
-                        style, or give another --template",
-        )?,
-        (None, [function]) => *function,
-        (Some(function), _) if functions.contains(&function) => function,
-        _ => Err(format!(
-            "give --function one of the functions that read an SQS queue: {}",
-            functions.join(", ")
-        ))?,
-    };
-    mappings.retain(|mapping| mapping.function == function);
-    Ok(mappings)
+fn given_arns(resources: &Entries, names: &[String]) -> Result<Vec<String>, &'static str> {
+    let arns = names.iter().map(|name| match name {
+        arn if regex(r"^arn:[\w:.-]+$").is_match(arn) => Some(arn.clone()),
+        id => arn_of(resources, id),
+    });
+    let error = "--publish-to takes an ARN, or the logical ID of a queue or topic in the template";
+    arns.collect::<Option<_>>().ok_or(error)
 }
 
-/// The variable covers all of a function's mappings, so each of them needs the flag.
-fn flag_lines(mappings: &[Mapping]) -> String {
-    let mut events = Vec::new();
-    let mut resources = Vec::new();
-    for Mapping { name, is_event, .. } in mappings {
-        match is_event {
-            true => events.push(format!(
-                "        {name}:\n          Properties:\n            {FLAG}"
-            )),
-            false => resources.push(format!("  {name}:\n    Properties:\n      {FLAG}")),
-        }
-    }
-    if !events.is_empty() {
-        events.insert(0, "      Events:".to_owned());
-    }
-    [events, resources].concat().join("\n")
+/// Returns the queues and topics that the function refers to, other than its sources and DLQs.
+fn referenced_arns(resources: &Entries, settings: &str, own_queues: &[&str]) -> Vec<String> {
+    let pattern = regex(r"(?:Ref|GetAtt|\$\{)\W*(\w+)");
+    let used = Vec::from_iter(
+        pattern
+            .captures_iter(settings)
+            .map(|groups| groups.extract::<1>().1[0]),
+    );
+    let others = ["TargetArn", "Destination", "Topic"].map(|key| reference(settings, key));
+    let names = resources.keys().filter(|name| used.contains(name));
+    names
+        .filter(|name| !own_queues.contains(name) && !others.contains(name))
+        .filter_map(|name| arn_of(resources, name))
+        .collect()
 }
 
-/// A setting that isn't a plain number is never called too low, and its retention counts as the
+/// A setting that isn't a plain number is assumed to be high enough, and such a retention to be the
 /// longest.
 fn describe_queue(resources: &Entries, name: &str, advised_visibility: u64) -> Description {
     let queue = resources.text(name);

@@ -7,6 +7,7 @@
 
 pub(crate) mod add;
 mod consumer;
+mod mappings;
 mod origin;
 mod outline;
 mod render;

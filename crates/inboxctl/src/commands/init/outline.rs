@@ -33,6 +33,10 @@ impl Entries {
         entry.map_or("", |(_, text)| text)
     }
 
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.keys().any(|name| name == key)
+    }
+
     pub(super) fn below(&self, key: &str) -> Self {
         Self::of(self.text(key))
     }
@@ -49,7 +53,7 @@ pub(super) fn without_comments(text: &str) -> String {
 /// Returns the first word after `key`, or an empty string. For `!GetAtt Jobs.Arn`, that is
 /// `Jobs.Arn`.
 pub(super) fn value<'a>(text: &'a str, key: &str) -> &'a str {
-    let pattern = format!(r#"\b{key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.]+)"#);
+    let pattern = format!(r#"\b{key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.-]+)"#);
     let word = regex(&pattern)
         .captures(text)
         .and_then(|groups| groups.get(1));

@@ -1,4 +1,4 @@
-"""The command `add`. inboxctl and the Node package have it too, and write and print the same bytes."""
+"""The command `add`. inboxctl and the Node package have it too, with the same results."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def define_add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--function", metavar="ID", help="the consumer's logical ID, if several functions read SQS queues")
     parser.add_argument(
         "--publish-to",
-        metavar="ID",
+        metavar="ID|ARN",
         action="append",
         default=[],
-        help="a queue or topic that the handler publishes to; can be repeated (default: those in its variables and policies)",
+        help="a queue or topic that the handler publishes to; can be repeated (default: those that it refers to)",
     )
     parser.add_argument("--from", dest="place", help="as for init")
     parser.set_defaults(refuse=parser.error)
@@ -40,8 +40,9 @@ def add(arguments: argparse.Namespace) -> int:
     origin = find_origin(arguments.place)
     project = render_templates(TEMPLATES, words, values | {"name": arguments.name, "template": template}, origin)
     folder = os.path.join(os.path.dirname(template), "inbox")
-    paths = write(folder, project.files, origin.dist, project.vendor, "move them away, and merge your changes afterwards")
-
-    print(f"Wrote {folder}:", *paths, sep="\n  ")
+    if os.path.exists(os.path.join(folder, "inbox.yaml")):
+        print(f"Kept the existing files in {folder}.")
+    else:
+        print(f"Wrote {folder}:", *write(folder, project.files, origin.dist, project.vendor, "rename or remove them"), sep="\n  ")
     print(f"\n{project.next}", end="")
     return 0

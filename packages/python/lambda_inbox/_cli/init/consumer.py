@@ -1,85 +1,58 @@
-"""Finds the SQS consumer in a user's SAM template, and describes it in the words and values of the templates of `add`."""
+"""Describes a user's SQS consumer in the words and values of the templates of `add`."""
 
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
+from .mappings import find_mappings, flag_lines
 from .outline import entries, has_type, reference, value, without_comments
 
 LANGUAGES = {"nodejs": "typescript", "python": "python", "provided": "rust"}
-FLAG = "FunctionResponseTypes: [ReportBatchItemFailures]"
 # In seconds. SQS keeps messages for four days by default.
 DEFAULT_RETENTION, LONGEST_RETENTION = 345_600, 1_209_600
-
-
-class Mapping(NamedTuple):
-    """An SQS event of a function, or else a resource of its own."""
-
-    function: str
-    name: str
-    is_event: bool
-    text: str
 
 
 def describe_consumer(template: str, function: str | None, destinations: list[str]) -> tuple[set[str], dict[str, str]]:
     template = without_comments(template)
     resources = entries(template, "Resources")
-    mappings = _mappings_of(resources, function)
+    mappings = find_mappings(resources, function)
     function = mappings[0].function
     settings = resources[function] + entries(template, "Globals").get("Function", "")
     sources = [reference(mapping.text, "(?:Queue|EventSourceArn)") for mapping in mappings]
-    words, values = _describe_queue(resources, sources[0], 6 * _number(settings, "Timeout", 3) + _number(mappings[0].text, "MaximumBatchingWindowInSeconds", 0))
+    window = _number(mappings[0].text, "MaximumBatchingWindowInSeconds", 0)
+    words, values = _describe_queue(resources, sources[0], 6 * _number(settings, "Timeout", 3) + window)
 
     if not destinations:
-        properties = entries(resources[function], "Properties")
-        used = re.findall(r"(?:Ref|GetAtt|\$\{)\W*(\w+)", properties.get("Environment", "") + properties.get("Policies", ""))
-        destinations = [name for name in resources if name in used and name not in (*sources, values["dlq"]) and _arn(resources, name)]
-    arns = [_arn(resources, name) for name in destinations]
+        used = re.findall(r"(?:Ref|GetAtt|\$\{)\W*(\w+)", settings)
+        others = (*sources, values["dlq"], *(reference(settings, key) for key in ("TargetArn", "Destination", "Topic")))
+        destinations = [name for name in resources if name in used and name not in others and _arn(resources, name)]
+    arns = [name if re.fullmatch(r"arn:[\w:.-]+", name) else _arn(resources, name) for name in destinations]
     if not all(arns):
-        raise RuntimeError("--publish-to takes the logical ID of a queue or topic in the template")
+        raise RuntimeError("--publish-to takes an ARN, or the logical ID of a queue or topic in the template")
 
-    runtime = value(settings, "Runtime")
-    language = next((language for prefix, language in LANGUAGES.items() if runtime.startswith(prefix)), None)
+    runtime, alias = value(settings, "Runtime"), value(settings, "AutoPublishAlias")
+    values["condition"] = entries(resources[function]).get("Condition", "").strip(" \n\"',")
     facts = {
         "x86_64": value(settings, "Architectures") != "arm64",
         "in-vpc": value(settings, "VpcConfig"),
-        "own-role": value(settings, "Role"),
-        "sam-builds": value(settings, "BuildMethod"),
-        "unconnected": not re.search("DATABASE|DB_|_DB|PGHOST|POSTGRES|SECRET", settings),
+        "own-role": "Role" in entries(resources[function], "Properties"),
+        "has-build-method": value(settings, "BuildMethod"),
+        "needs-connection": not re.search(r"\b(DB_|PG[A-Z_]|RDS_)|DATABASE|POSTGRES|LAMBDA_INBOX_DB_", settings),
         "publishes": arns,
+        "conditional": values["condition"],
+        "long-retention": len(sources) > 1,
     }
-    words |= {"add", "on-postgres", language or "python", *(word for word, is_true in facts.items() if is_true)}
-    values |= {"runtime": runtime} if language else {}
+    language = next((language for prefix, language in LANGUAGES.items() if runtime.startswith(prefix)), "python")
+    words |= {"add", "on-postgres", language, *(word for word, is_true in facts.items() if is_true)}
+    # `sam build` needs the matching Python, which the user only has for their own runtime.
+    values |= {"runtime": runtime} if re.fullmatch(r"python3\.(9|\d\d)", runtime) else {}
+    values["alias"] = f":{alias}" if alias and alias not in entries(template, "Parameters") else ""
     values["destinations"] = arns[0] if len(arns) == 1 else f"""!Join [",", [{", ".join(arns)}]]"""
-    return words, values | {"function": function, "mappings": _flag_lines(mappings)}
-
-
-def _mappings_of(resources: dict[str, str], function: str | None) -> list[Mapping]:
-    mappings = []
-    for name, resource in resources.items():
-        for event, text in entries(resource, "Properties", "Events").items():
-            if has_type(text, "SQS"):
-                mappings.append(Mapping(name, event, True, text))
-        if has_type(resource, "AWS::Lambda::EventSourceMapping") and not value(resource, "(?:StartingPosition|Queues)"):
-            mappings.append(Mapping(reference(resource, "FunctionName"), name, False, resource))
-    functions = [name for name in resources if any(mapping.function == name for mapping in mappings)]
-    if not functions:
-        raise RuntimeError("no function in the template reads an SQS queue: add an SQS event in block style, or give another --template")
-    if (function is None and len(functions) > 1) or (function is not None and function not in functions):
-        raise RuntimeError(f"give --function one of the functions that read an SQS queue: {', '.join(functions)}")
-    return [mapping for mapping in mappings if mapping.function == (function or functions[0])]
-
-
-def _flag_lines(mappings: list[Mapping]) -> str:
-    """The variable covers all of a function's mappings, so each of them needs the flag."""
-    events = [f"        {mapping.name}:\n          Properties:\n            {FLAG}" for mapping in mappings if mapping.is_event]
-    resources = [f"  {mapping.name}:\n    Properties:\n      {FLAG}" for mapping in mappings if not mapping.is_event]
-    return "\n".join((["      Events:", *events] if events else []) + resources)
+    return words, values | {"function": function, "mappings": flag_lines(mappings)}
 
 
 def _describe_queue(resources: dict[str, str], name: str, advised_visibility: int) -> tuple[set[str], dict[str, str]]:
-    """A setting that isn't a plain number is never called too low, and its retention counts as the longest."""
+    """A setting that isn't a plain number is assumed to be high enough, and such a retention to be the longest."""
     queue = resources.get(name, "")
     is_local = has_type(queue, "AWS::SQS::Queue")
     lacks_dlq = is_local and "RedrivePolicy" not in queue

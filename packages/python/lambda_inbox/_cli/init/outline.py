@@ -25,7 +25,7 @@ def entries(text: str, *path: str) -> dict[str, str]:
 
 def value(text: str, key: str) -> str:
     """Returns the first word after `key`, or an empty string. For `!GetAtt Jobs.Arn`, that is `Jobs.Arn`."""
-    match = re.search(rf"""(?a)\b{key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.]+)""", text)
+    match = re.search(rf"""(?a)\b{key}["']?:\W*(?:(?:Fn::)?(?:GetAtt|Ref|Sub)\b\W*)?([\w.-]+)""", text)
     return match[1] if match else ""
 
 
