@@ -14,6 +14,8 @@ case "$*" in
 *describe-stacks*Outputs*) kind=outputs ;;
 *describe-stacks*) kind=parameters ;;
 *describe-availability-zones*) exec cat "$STACKS/zones" ;;
+*describe-stack-resource*"--stack-name lambda-inbox-database --logical-resource-id Database"*) exec echo instance-1 ;;
+*describe-db-instances*"--db-instance-identifier instance-1 --query DBInstances[0].MultiAZ --output json") exec cat "$STACKS/standby" ;;
 *) exit 0 ;;
 esac
 while [ "$1" != --stack-name ]; do shift; done
@@ -158,6 +160,28 @@ class Deploy(unittest.TestCase):
         self.assertIn("$66 a month", result.stderr)
         self.assertIn("--stack-name lambda-inbox-database", database)
         self.assertTrue(consumer.endswith("--parameter-overrides Database=db.example AlarmTopicArn=none Architecture=x86_64"), consumer)
+
+    def test_the_consumer_is_not_deployed_if_a_requested_standby_is_missing(self):
+        def deploy(requested: str, **answer: str):
+            # The first deployment: the database's stack exists only after the second call of SAM.
+            stacks = {
+                "lambda-inbox-database.outputs.next.next": "Database=db.example",
+                "lambda-inbox-database.parameters.next.next": f"DatabaseMultiAz={requested}",
+            }
+            result, calls = self.deploy(stacks=stacks | answer)
+            return result, any("--stack-name lambda-inbox " in call for call in calls)
+
+        result, has_consumer = deploy("true", standby="false")
+        self.assertEqual((result.returncode, has_consumer), (1, False))
+        self.assertIn("modify-db-instance --db-instance-identifier instance-1 --multi-az", result.stderr)
+
+        # Without an answer, the call of RDS fails.
+        result, has_consumer = deploy("true")
+        self.assertEqual((result.returncode, has_consumer), (1, False))
+
+        for requested in "true", "false":
+            result, has_consumer = deploy(requested, standby=requested)
+            self.assertEqual((result.returncode, has_consumer), (0, True), result.stderr)
 
     def test_no_database_is_created_if_the_build_or_its_check_fails(self):
         for failing_function in 'sam() { command sam "$@"; false; }', "scripts/package() { false; }":
