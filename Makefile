@@ -153,5 +153,5 @@ audit: ## Check the Rust dependencies for known vulnerabilities (needs the netwo
 test-aws: ## Deploy, check and delete test projects (CLEANUP=PREFIX resumes a cleanup)
 	@scripts/test-aws $(if $(CLEANUP),--cleanup "$(CLEANUP)")
 
-deploy: ## Deploy the database and consumer stacks (see the header of template.yaml)
+deploy: ## Deploy the database and consumer stacks (docs/guide/deploying.md#the-full-template)
 	@scripts/deploy $(ARGS)

@@ -1,4 +1,4 @@
-"""The generated files that need no compiler: the version, the copies, and the bundle and sample template of `init`."""
+"""The generated files that need no compiler: the version, the copies, and the alarms, bundle and sample template of `init`."""
 
 import shutil
 import subprocess
@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-CHECKS = ["version", "copies --check", "bundle-init --check", "sample-template --check"]
+CHECKS = ["version", "copies --check", "sam-alarms --check", "bundle-init --check", "sample-template --check"]
 
 
 def run(root, line):
@@ -72,6 +72,8 @@ class Copy(unittest.TestCase):
             ("copies", "crates/inboxctl/sandbox/sandbox.sh"),
             ("copies", "crates/lambda-inbox-edi/LICENSE-MIT"),
             ("copies", "packages/node/functions/consumer-role.json"),
+            ("copies", "deploy/terraform/alarms-and-rights.json"),
+            ("sam-alarms", "crates/inboxctl/init/sam/alarms.yaml.in"),
             ("bundle-init", "packages/python/lambda_inbox/_cli/init/templates.json"),
             ("sample-template", "deploy/generated-project.yaml"),
         ]:

@@ -6,7 +6,7 @@ import re
 import unittest
 
 from expanded import CONSUMER, ROOT, outputs, resources, source
-from support import DATABASE_OUTPUTS, QUEUE, SOURCES, of_type, on_every, on_every_stack
+from support import DATABASE_OUTPUTS, QUEUE, of_type, on_every_stack
 
 
 def rings(alarm: dict, failures: list[int]) -> bool:
@@ -60,28 +60,6 @@ class Alarms(unittest.TestCase):
         section = re.search('"(.*)"', alarm["AlarmDescription"])[1]
         self.assertIn(f"# {section}\n", (ROOT / "docs/guide/operating.md").read_text())
 
-    @on_every(SOURCES)
-    def test_a_stream_that_waits_rings_soon_and_its_rows_ring_between_two_prunes(self, parameters, found):
-        self.assertTrue(rings(found["ConsumerErrorsAlarm"]["Properties"], list(range(0, 360, 60))))
-        for name in ("ParkedAlarm", "WaitingRecordsAlarm"):
-            alarm = found[name]["Properties"]
-            self.assertEqual((alarm["Dimensions"][0]["Value"], alarm["TreatMissingData"]), ("PruneFunction", "ignore"))
-
-    def test_a_mapping_that_has_stopped_rings_if_aws_has_a_metric_for_it(self):
-        mapping = [{"EventSourceMappingUUID": "ConsumerFunctionRecords"}]
-        group = [{"Cluster Name": "shop", "Consumer Group": "stack-orders", "Topic": "orders"}]
-
-        def queue(host):
-            return [it | {"Queue": "orders"} for it in ({"Broker": "shop", "VirtualHost": host}, {"Broker": "shop-1"}, {"Broker": "shop-2"})]
-
-        expected = {"MSK": group, "MSK, provisioned": mapping + group, "Kafka": [], "RabbitMQ": queue("/shop"), "ActiveMQ": queue("/")}
-        for name, parameters in SOURCES.items():
-            alarms = of_type(resources(parameters), "AWS::CloudWatch::Alarm").values()
-            alarms = [it for it in alarms if it["TreatMissingData"] == "breaching" and it.get("Namespace") != "lambda-inbox"]
-            metrics = [it["MetricStat"]["Metric"] for alarm in alarms for it in alarm.get("Metrics", [])[1:]] or alarms
-            watched = [{it["Name"]: it["Value"] for it in metric["Dimensions"]} for metric in metrics]
-            self.assertEqual(watched, expected.get(name, mapping), name)
-
     def test_each_region_has_its_own_dashboard(self):
         self.assertEqual(resources(DATABASE_OUTPUTS)["Dashboard"]["Properties"]["DashboardName"], "stack-inbox-eu-central-1")
 
@@ -120,7 +98,8 @@ class Alarms(unittest.TestCase):
         counted = set()
         for path in ROOT.glob("crates/*/src/metrics.rs"):
             counted |= set(re.findall(r'"((?:lambda_inbox|messaging)\.[a-z_.]+)"', path.read_text()))
-        used = set(re.findall(r"\b((?:lambda_inbox|messaging)\.[a-z_]+\.[a-z_]+)\b", (ROOT / "template.yaml").read_text()))
+        text = (ROOT / "template.yaml").read_text() + (ROOT / "deploy/alarms-and-rights.json").read_text()
+        used = set(re.findall(r"\b((?:lambda_inbox|messaging)\.[a-z_]+\.[a-z_]+)\b", text))
         self.assertLessEqual(used, counted)
         self.assertIn("lambda_inbox.inbox.failed", used)
 

@@ -29,27 +29,8 @@ STACKS = {
     "a queue without dead letters": DATABASE_OUTPUTS | {"SourceQueue": QUEUE, "ReachesSqs": "true"},
     "a database outside of RDS": {"DatabaseUrl": "postgres://u:p@db.example:5432/inbox", "AlarmTopicArn": "none"},
 }
-STREAM = "arn:aws:kinesis:eu-central-1:111122223333:stream/orders"
-TABLE_STREAM = "arn:aws:dynamodb:eu-central-1:111122223333:table/orders/stream/2026-01-01T00:00:00.000"
 CLUSTER = "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0-2"
 BROKER = "arn:aws:mq:eu-central-1:111122223333:broker:shop:b-0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0"
-LOGIN = "arn:aws:secretsmanager:eu-central-1:111122223333:secret:broker-GhIjKl"
-KAFKA = "one.example:9092,two.example:9092,topic=orders,retention=7d"
-# The sources besides SQS.
-SOURCES = {
-    name: DATABASE_OUTPUTS | {"SourceQueue": source, "ProvisionedPollers": "4" if "provisioned" in name else "0"}
-    for name, source in {
-        "Kinesis": f"{STREAM},retention=7d",
-        "Kinesis that is asked": f"{STREAM},retention=ask,keys=366d",
-        "DynamoDB": TABLE_STREAM,
-        "MSK": f"{CLUSTER},topic=orders,retention=7d",
-        "MSK, provisioned": f"{CLUSTER},topic=orders,retention=7d,secret={LOGIN}",
-        "Kafka": f"{KAFKA},secret={LOGIN},login=BASIC_AUTH",
-        "Kafka, provisioned": f"{KAFKA},network=subnet-0a,subnet-0b,sg-0c,keys=30d",
-        "RabbitMQ": f"{BROKER},queue=orders,retention=14d,secret={LOGIN},vhost=/shop",
-        "ActiveMQ": f"{BROKER},queue=orders,retention=14d,secret={LOGIN}",
-    }.items()
-}
 NETWORK = {"VpcId": "vpc-0123456789abcdef0", "SubnetIds": DATABASE_OUTPUTS["SubnetIds"]}
 DATABASES = {
     "a new network": {},

@@ -32,9 +32,9 @@ class Facts(unittest.TestCase):
             self.assertEqual(len(refusals(DATABASE_OUTPUTS | fifo)), more)
 
     def test_each_visibility_timeout_is_as_long_as_aws_advises(self) -> None:
-        for timeout, row in source()["Mappings"]["VisibilityTimeout"].items():
+        for timeout, row in source()["Mappings"]["ByTimeout"].items():
             least = fact("TIMEOUTS_ADVISED") * int(timeout) + fact("WINDOW_MIN")
-            self.assertIn(row["Seconds"], range(least, fact("VISIBILITY_MAX") + 1))
+            self.assertIn(row["VisibilityTimeout"], range(least, fact("VISIBILITY_MAX") + 1))
 
     @on_every_stack
     def test_queues_take_what_the_outbox_sends_and_keep_dead_letters_longest(self, parameters: dict, found: dict) -> None:

@@ -1,20 +1,20 @@
-"""The list is fresh, and the templates of `init --tool sam` have it, for every source."""
+"""The templates of `init --tool sam` have the list, for every source."""
 
 import copy
 import itertools
 import json
 import pathlib
 import re
+import string
 import subprocess
 import sys
 import tempfile
 import unittest
 
-from against_the_list import differences
+from against_the_list import LIST, differences
 from expanded import ROOT, outputs, refusals, resources
 from samcli.yamlhelper import yaml_parse
-from support import BROKER, CLUSTER, OUTGOING, of_type, variables
-from the_list import PARAMETERS, files, stack
+from support import BROKER, CLUSTER, DATABASE_OUTPUTS, OUTGOING, of_type, variables
 
 sys.path.append(str(ROOT / "tests/manual"))
 
@@ -41,15 +41,11 @@ class Init(unittest.TestCase):
     def setUpClass(cls):
         temporary = tempfile.TemporaryDirectory()
         cls.addClassCleanup(temporary.cleanup)
-        cls.projects = {source: pathlib.Path(temporary.name, source) for source in PARAMETERS}
+        cls.projects = {source: pathlib.Path(temporary.name, source) for source in LIST["rights"]["source"]}
         # A language changes only how the code is named. tests/deploy gives every combination to cfn-lint and the doctor.
         for (source, folder), language in zip(cls.projects.items(), itertools.cycle(LANGUAGES)):
             options = ["--tool", "sam", "--language", language, "--source", source, "--from", ROOT]
             subprocess.run(["node", ROOT / "packages/node/cli/main.js", "init", folder, *options], check=True, stdout=subprocess.DEVNULL)
-
-    def test_the_list_and_its_copies_are_what_the_template_has(self):
-        stale = [str(path) for path, text in files().items() if path.read_text() != text]
-        self.assertEqual(stale, [], "run `make generate`")
 
     def test_each_source_gets_the_alarms_rights_and_defaults_of_the_list(self):
         for source, folder in self.projects.items():
@@ -60,7 +56,7 @@ class Init(unittest.TestCase):
         self.assertEqual((self.projects["sqs"] / "database.yaml").read_text(), (ROOT / "database.yaml").read_text())
 
     def test_the_migrations_log_outlives_a_rollback_and_has_no_name_that_a_second_attempt_would_need(self):
-        for group in deployed(self.projects["sqs"])["Logs"], stack("sqs")["MigrateLogs"]:
+        for group in deployed(self.projects["sqs"])["Logs"], resources(DATABASE_OUTPUTS)["MigrateLogs"]:
             self.assertEqual((group["DeletionPolicy"], group["Properties"]), ("Retain", {"RetentionInDays": 30}))
 
     def test_the_workflows_checkout_keeps_no_credentials(self):
@@ -112,13 +108,15 @@ class Init(unittest.TestCase):
     def test_the_last_receive_is_even(self):
         self.assertEqual(deployed(self.projects["sqs"])["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] % 2, 0)
 
-    def test_a_brokers_alarm_watches_what_that_of_our_template_watches(self):
+    def test_a_brokers_alarm_watches_what_the_list_says(self):
+        listed = {f"{alarm['name']}Alarm": alarm["properties"] for alarm in LIST["brokerAlarms"]}
+        names = {"Cluster": "shop", "Group": "stack", "Topic": "orders", "Broker": "shop", "QueueName": "orders"}
         for source, name, field, more in [
             ("kafka", "GroupLagAlarm", "Dimensions", {"SourceArn": CLUSTER, "Topic": "orders"}),
             ("rabbitmq", "NoReaderAlarm", "Metrics", {"SourceArn": BROKER, "QueueName": "orders", "VirtualHost": "/shop"}),
             ("activemq", "NoReaderAlarm", "Metrics", {"SourceArn": BROKER, "QueueName": "orders"}),
         ]:
-            ours = json.dumps(resources(PARAMETERS[source])[name]["Properties"][field]).replace("stack-orders", "stack")
+            ours = string.Template(json.dumps(listed[name][field])).substitute(names, VirtualHost=more.get("VirtualHost", "/"))
             self.assertEqual(deployed(self.projects[source], **more)[name]["Properties"][field], json.loads(ours))
 
     def test_the_default_virtual_host_is_left_out_so_that_the_mapping_can_change(self):

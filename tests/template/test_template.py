@@ -12,14 +12,13 @@ import tomlkit
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
+from against_the_list import DEFAULTS, differences
 from alarms import Alarms  # noqa: F401 - unittest runs it.
 from expanded import CONSUMER, ROOT, refusals, resources, source
-from sources import Sources  # noqa: F401 - unittest runs it.
 from support import (
     DATABASE_OUTPUTS,
     OUTGOING,
     QUEUE,
-    SOURCES,
     STACKS,
     Refusing,
     listed,
@@ -313,7 +312,7 @@ class EveryStack(unittest.TestCase):
         self.assertEqual(found["ConsumerFunctionMessages"]["Properties"]["FunctionName"], "ConsumerFunction")
 
     def test_logical_ids_are_the_ones_that_were_deployed_before(self):
-        self.assertEqual(*logical_ids(STACKS | SOURCES, CONSUMER))
+        self.assertEqual(*logical_ids(STACKS, CONSUMER))
 
     def test_the_functions_log_in_as_the_roles_that_the_migration_makes(self):
         found = resources(DATABASE_OUTPUTS)
@@ -364,6 +363,42 @@ class EveryStack(unittest.TestCase):
         queues = [it for it in found.values() if it["Type"] == "AWS::SQS::Queue"]
         for queue in queues:
             self.assertEqual((queue["DeletionPolicy"], queue["UpdateReplacePolicy"]), ("RetainExceptOnCreate", "Retain"))
+
+
+class TheList(unittest.TestCase):
+    """The template is written by hand, and must agree with deploy/alarms-and-rights.json."""
+
+    def test_the_template_has_the_lists_alarms_permissions_and_queues(self):
+        for kind, source_queue in ("sqs", "standard"), ("fifo", "fifo"):
+            usual = DATABASE_OUTPUTS | {"SourceQueue": source_queue, "AlarmTopicArn": OUTGOING[1]}
+            found = resources(usual | {"ReachesSqs": "true", "PublishTo": OUTGOING[0]})
+            # ReachesSqs also enables backoff, for which this alarm evaluates more periods.
+            found["FailuresAlarm"] = resources(usual)["FailuresAlarm"]
+            # In every other deployment, the prune function sends the outbox.
+            (relay,) = found["OutboxAlarm"]["Properties"]["Dimensions"]
+            self.assertEqual(relay["Value"], "OperateFunction")
+            relay["Value"] = "PruneFunction"
+            # The list's descriptions are read in other repositories.
+            for alarm in of_type(found, "AWS::CloudWatch::Alarm").values():
+                alarm["AlarmDescription"] = alarm["AlarmDescription"].replace("docs/", "lambda-inbox's docs/")
+            self.assertEqual(differences(found, kind, ["network", "iamLogin", "retryPause", "outbox"]), [])
+
+    def test_the_functions_have_the_lists_defaults(self):
+        found = resources(DATABASE_OUTPUTS)
+        properties = {name: resource["Properties"] for name, resource in found.items()}
+        defaults = {
+            "timeout": int(properties["ConsumerFunction"]["Timeout"]),
+            "memory": properties["ConsumerFunction"]["MemorySize"],
+            "keyRetention": variables(found, "PruneFunction")["LAMBDA_INBOX_RETENTION"],
+            "queueLifetime": variables(found, "PruneFunction")["LAMBDA_INBOX_QUEUE_RETENTION"],
+            "pruneSchedule": properties["PruneFunctionSchedule"]["ScheduleExpression"],
+            "relaySchedule": properties["OperateFunctionOutbox"]["ScheduleExpression"],
+            "pruneTimeout": properties["PruneFunction"]["Timeout"],
+            "migrateTimeout": properties["MigrateFunction"]["Timeout"],
+            "operateTimeout": properties["OperateFunction"]["Timeout"],
+            "logRetentionDays": properties["ConsumerLogs"]["RetentionInDays"],
+        }
+        self.assertEqual(defaults, {name: DEFAULTS[name] for name in defaults})
 
 
 class Deploying(unittest.TestCase):
@@ -428,8 +463,6 @@ class Retention(unittest.TestCase):
             ("fifo", "14", "10", "14d", "14d", [4, 10]),
             ("fifo", "60", "14", "60d", "18d", [4, 14]),
             (QUEUE, "60", "10", "60d", "18d", []),
-            ("standard,keys=40d", "60", "14", "40d", "18d", [4, 14]),
-            ("standard,keys=14d", "28", "10", "14d", "14d", [4, 10]),
         ]:
             with self.subTest(queue=queue, days=days):
                 parameters = DATABASE_OUTPUTS | {"SourceQueue": queue, "KeyRetentionDays": days, "DeadLetterRetentionDays": dlq_days}
@@ -454,6 +487,10 @@ class Refusals(unittest.TestCase, Refusing):
             (usual | {"BatchSize": "10001"}, "from 1 to 10000"),
             (usual | {"SourceQueue": "fifo", "BatchSize": "100"}, "10 messages at most"),
             (usual | {"SourceQueue": "orders"}, "standard, fifo, or the ARNs"),
+            # The template of 0.2.0 accepts these three.
+            (usual | {"SourceQueue": "standard,keys=100d"}, "KeyRetentionDays=100"),
+            (usual | {"SourceQueue": "arn:aws:kinesis:eu-central-1:111122223333:stream/orders,retention=7d"}, "template of 0.2.0"),
+            (usual | {"SourceQueue": "kafka.example:9092,topic=orders,retention=7d,network=subnet-a,subnet-b,sg-c"}, "template of 0.2.0"),
             (usual | {"FunctionTimeout": "45"}, "visibility timeout"),
             (usual | {"Architecture": "arm"}, "Architecture"),
             (usual | {"Database": "https://db"}, "host:port/database"),

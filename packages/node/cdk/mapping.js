@@ -61,7 +61,7 @@ function queueDefaults({ kind }, { batchSize, maxBatchingWindow, provisionedPoll
 }
 
 /**
- * The limits are for a record that kills the process before the inbox can park it. template.yaml explains each.
+ * The limits are for a record that kills the process before the inbox can park it. lambda-inbox's deploy/README.md explains each.
  * @type {(scope: Construct, source: Source, options: MappingOptions, rights: Policy) => MappingOptions}
  */
 function streamDefaults(scope, { kind }, { onFailure, startingPositionTimestamp }, rights) {

@@ -47,7 +47,7 @@ async fn a_successful_command_ends_quietly_with_141() {
 fn a_failure_keeps_its_exit_code() {
     let template = concat!(env!("CARGO_MANIFEST_DIR"), "/../../template.yaml");
     for flags in ["", " --json"] {
-        let line = format!("doctor --parameter SourceQueue=standard,keys=3d{flags} --template");
+        let line = format!("doctor --parameter KeyRetentionDays=3{flags} --template");
         let ended = with_closed_stdout(command(&line, b"").arg(template));
         assert_eq!(ended, (Some(1), String::new()), "{line}");
     }

@@ -5,11 +5,11 @@ use serde_json::{Map, json};
 use std::path::Path;
 
 #[test]
-fn a_keys_option_that_the_templates_prune_would_refuse_is_one_error() {
+fn a_retention_that_the_templates_prune_would_refuse_is_one_error() {
     let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../template.yaml");
     for days in ["3d", "14d", "17d"] {
-        let source = format!("SourceQueue=standard,keys={days}");
-        let (report, code) = report(&template, &["--parameter", &source]);
+        let retention = format!("KeyRetentionDays={}", days.trim_end_matches('d'));
+        let (report, code) = report(&template, &["--parameter", &retention]);
         let findings = report["findings"].as_array().unwrap();
         assert_eq!((findings.len(), code), (1, Some(1)), "{report}");
         assert_has(

@@ -4,6 +4,7 @@ use lambda_inbox_connect::setting::{Rule, Setting};
 use lambda_inbox_connect::table::{SECTIONS, all};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 const BEGIN: &str = "<!-- Made from crates/lambda-inbox-connect/src/table.rs: edit it there. -->\n";
 const HEAD: &str = "| variable | default | meaning |\n|---|---|---|\n";
@@ -62,6 +63,20 @@ fn text(path: &Path) -> String {
     files.collect()
 }
 
+fn assert_names_only_variables_of_the_table(place: &str, text: &str) {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let names: Vec<_> = words
+        .filter(|word| word.starts_with("LAMBDA_INBOX_") || word.starts_with("AWS_LAMBDA_"))
+        // The packages look for unknown variables by this prefix.
+        .filter(|word| *word != "LAMBDA_INBOX_")
+        .collect();
+    assert!(!names.is_empty(), "{place} names no variable");
+    for name in names {
+        let is_known = all().any(|setting| setting.name == name);
+        assert!(is_known, "{place} names {name}, which is not in table.rs");
+    }
+}
+
 #[test]
 fn the_template_and_the_packages_name_only_variables_of_the_table() {
     for place in [
@@ -69,17 +84,15 @@ fn the_template_and_the_packages_name_only_variables_of_the_table() {
         "packages/node",
         "packages/python/lambda_inbox",
     ] {
-        let text = text(&root().join(place));
-        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        let names: Vec<_> = words
-            .filter(|word| word.starts_with("LAMBDA_INBOX_") || word.starts_with("AWS_LAMBDA_"))
-            // The packages look for unknown variables by this prefix.
-            .filter(|word| *word != "LAMBDA_INBOX_")
-            .collect();
-        assert!(!names.is_empty(), "{place} names no variable");
-        for name in names {
-            let is_known = all().any(|setting| setting.name == name);
-            assert!(is_known, "{place} names {name}, which is not in table.rs");
-        }
+        assert_names_only_variables_of_the_table(place, &text(&root().join(place)));
     }
+}
+
+/// Users keep that template for a stream or broker, and deploy the current functions with it.
+#[test]
+fn the_template_of_0_2_0_names_only_variables_of_the_table() {
+    let place = "65e8ed65:template.yaml";
+    let shown = Command::new("git").args(["show", place]).output().unwrap();
+    assert!(shown.status.success(), "{shown:?}");
+    assert_names_only_variables_of_the_table(place, &String::from_utf8(shown.stdout).unwrap());
 }

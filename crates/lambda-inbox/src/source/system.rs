@@ -16,7 +16,8 @@
 //!    type to `index.d.ts`.
 //! 5. Add the source to the messages in `error.rs`, and to `docs/guide/other-sources.md`.
 //! 6. Update the tools: the test kit's `source/` builds events, `doctor/model/stream.rs` reads
-//!    event source mappings, and `template.yaml` and `crates/inboxctl/init` deploy them.
+//!    event source mappings, and `crates/inboxctl/init` deploys them with the alarms and
+//!    permissions in `deploy/alarms-and-rights.json`.
 
 /// The kind of stream or broker that a record is from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use stream::{Poison, Stream};
 use tokio::time::sleep;
 
-/// A tenth of what `template.yaml` has.
+/// A tenth of `maximumRetryAttempts` in `deploy/alarms-and-rights.json`.
 const RETRIES: u32 = 100;
 
 /// Each failure in a row makes the pause this much longer. So the retries last for 100 s, and outlast each fault of the database.
@@ -237,7 +237,7 @@ impl<'a> Poller<'a> {
     async fn poll(&mut self, case: &Case) -> Result<()> {
         let (faults, source) = (&self.world.faults, lock(self.stream).source);
         let mut mapping = Mapping::new(source);
-        // By default, the template gives Kafka no provisioned pollers, so it cannot bisect.
+        // A generated project gives Kafka no provisioned pollers, so it cannot bisect.
         if matches!(source, Source::Kinesis | Source::DynamoDb) {
             (mapping.bisects, mapping.retries) = (true, Some(RETRIES));
         }
