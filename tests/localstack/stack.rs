@@ -4,35 +4,13 @@
 use crate::fifo::send;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_inbox_tests::bank::{AMOUNT, id, payment, payment_to};
+use lambda_inbox_tests::stack::{built_template, deploy};
 use lambda_inbox_tests::{Emulator, Function, Queue, database, eventually, inboxctl};
-use serde_json::{Value, json};
-use std::path::Path;
-use std::process::{Command, Stdio};
-
-/// Runs SAM in the project's folder and returns what it says.
-fn sam(arguments: &[&str]) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let output = Command::new(root.join("scripts/tool"))
-        .arg("sam")
-        .args(arguments)
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    let complained = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{arguments:?}: {said}{complained}");
-    said
-}
-
-/// The consumer's stack as it was built.
-fn consumer() -> String {
-    let template = std::env::var("LAMBDA_INBOX_TEMPLATE").unwrap();
-    std::fs::read_to_string(template).unwrap()
-}
+use serde_json::json;
 
 /// The consumer's stack with another program in the place of `payments`.
 fn consumer_that_runs(binary: &str) -> String {
-    let template = consumer();
+    let template = built_template();
     let functions = std::env::var("LAMBDA_INBOX_FUNCTIONS").unwrap();
     let (before, after) = template.split_once("  ConsumerFunction:\n").unwrap();
     let (properties, rest) = after.split_once("CodeUri: ").unwrap();
@@ -49,48 +27,6 @@ fn database_and_network() -> String {
         template = template.replace(&divided, &format!("10.0.{subnet}.0/24"));
     }
     template
-}
-
-/// Deploys a stack, and returns its outputs.
-async fn deploy(emulator: &Emulator, stack: &str, text: &str, parameters: &[String]) -> Value {
-    // Beside the template that was built, because that names its zips.
-    let template = std::env::var("LAMBDA_INBOX_TEMPLATE").unwrap();
-    let template = format!("{}-{stack}.yaml", template.trim_end_matches(".yaml"));
-    std::fs::write(&template, text).unwrap();
-    // Two tests that let SAM create its own one would get into each other's way.
-    emulator.create_bucket(stack).await;
-    let mut arguments = vec![
-        "deploy",
-        "--template",
-        &template,
-        "--stack-name",
-        stack,
-        "--s3-bucket",
-        stack,
-        "--no-progressbar",
-        "--no-confirm-changeset",
-        "--capabilities",
-        "CAPABILITY_IAM",
-    ];
-    if !parameters.is_empty() {
-        arguments.push("--parameter-overrides");
-        arguments.extend(parameters.iter().map(String::as_str));
-    }
-    sam(&arguments);
-    let outputs = sam(&[
-        "list",
-        "stack-outputs",
-        "--stack-name",
-        stack,
-        "--output",
-        "json",
-    ]);
-    let outputs: Value = serde_json::from_str(&outputs).unwrap();
-    let pairs = outputs.as_array().unwrap().iter().map(|output| {
-        let name = output["OutputKey"].as_str().unwrap();
-        (name.to_owned(), output["OutputValue"].clone())
-    });
-    Value::Object(pairs.collect())
 }
 
 #[tokio::test]
@@ -112,7 +48,7 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
     parameters.push("FunctionTimeout=10".to_owned());
     parameters.push("AlarmTopicArn=none".to_owned());
     let name = emulator.unique("inbox");
-    let stack = deploy(&emulator, &name, &consumer(), &parameters).await;
+    let stack = deploy(&emulator, &name, &built_template(), &parameters).await;
     let text = |name: &str| stack[name].as_str().unwrap().to_owned();
 
     // CloudFormation invokes it on AWS; this emulator knows no custom resources. The database was empty until
@@ -181,7 +117,7 @@ async fn the_deployed_stacks_prune_can_keep_keys_for_14_days() {
         "DeadLetterRetentionDays=10".to_owned(),
     ];
     let name = emulator.unique("retention");
-    let stack = deploy(&emulator, &name, &consumer(), &parameters).await;
+    let stack = deploy(&emulator, &name, &built_template(), &parameters).await;
     let text = |name: &str| stack[name].as_str().unwrap();
     let [migrate, consumer, prune] = ["Migrate", "Consumer", "Prune"]
         .map(|name| Function::at(&emulator, text(&format!("{name}FunctionName"))));

@@ -1,11 +1,12 @@
-//! What LocalStack does not do: run a function in several environments at once, fire a schedule, and serve streams without
-//! another program.
+//! What LocalStack does not do: run a function in several environments at once, fire a schedule, update our stack, and serve
+//! streams without another program.
 
 #![allow(clippy::unwrap_used)] // In helpers too, which Clippy does not take for tests.
 
 mod on_call;
 mod redrive;
 mod streams;
+mod upgrade;
 
 use lambda_inbox_tests::bank::{Bank, payment};
 use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, eventually};

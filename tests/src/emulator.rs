@@ -147,6 +147,12 @@ impl Emulator {
         .collect()
     }
 
+    /// Returns the XML response of a CloudFormation action that takes only a stack's name.
+    pub async fn cloudformation(&self, action: &str, stack: &str) -> String {
+        let form = format!("Action={action}&StackName={stack}&Version=2010-05-15");
+        self.query("cloudformation", form).await
+    }
+
     async fn sns(&self, form: &str) -> String {
         self.query("sns", format!("{form}&Version=2010-03-31"))
             .await

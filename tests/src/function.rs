@@ -153,6 +153,25 @@ impl Function {
         mapping["UUID"].as_str().expect("an id").to_owned()
     }
 
+    /// Enables or disables the function's only mapping, and waits until the change has taken effect.
+    pub async fn set_mapping_enabled(&self, is_enabled: bool) {
+        let list = format!("event-source-mappings/?FunctionName={}", self.name);
+        let mapping = async || {
+            let answer = self.emulator.lambda(Method::GET, &list, &Value::Null).await;
+            let listed: Value = serde_json::from_slice(answer.body()).expect("JSON");
+            listed["EventSourceMappings"][0].clone()
+        };
+        let id = mapping().await["UUID"].as_str().expect("an ID").to_owned();
+        let path = format!("event-source-mappings/{id}");
+        let input = json!({ "Enabled": is_enabled });
+        self.emulator.lambda(Method::PUT, &path, &input).await;
+        let state = if is_enabled { "Enabled" } else { "Disabled" };
+        eventually("the mapping's state", json!(state), async || {
+            mapping().await["State"].clone()
+        })
+        .await;
+    }
+
     /// What a mapping says about its last batch.
     pub async fn last_result(&self, mapping: &str) -> String {
         let path = format!("event-source-mappings/{mapping}");

@@ -30,6 +30,7 @@ mod inboxctl;
 mod process;
 mod program;
 mod queue;
+pub mod stack;
 mod wait;
 mod world;
 
