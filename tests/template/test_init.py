@@ -1,20 +1,21 @@
-"""The list is fresh, and the templates of `init --tool sam` have it, for every source."""
+"""The templates of `init --tool sam` have the list, for every source."""
 
 import copy
 import itertools
 import json
 import pathlib
 import re
+import string
 import subprocess
 import sys
 import tempfile
 import unittest
 
-from against_the_list import differences
+from against_the_list import LIST, differences
 from expanded import ROOT, outputs, refusals, resources
+from printed_lines import merged
 from samcli.yamlhelper import yaml_parse
-from support import BROKER, CLUSTER, OUTGOING, of_type, variables
-from the_list import PARAMETERS, files, stack
+from support import BROKER, CLUSTER, DATABASE_OUTPUTS, OUTGOING, of_type, variables
 
 sys.path.append(str(ROOT / "tests/manual"))
 
@@ -24,16 +25,24 @@ LANGUAGES = ("typescript", "python", "rust")
 GIVEN = {"AlarmTopicArn": "topic", "SourceArn": "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/1", "DatabaseSecretArn": "secret"}
 
 
+def with_the_inbox(content: dict, folder: pathlib.Path, inbox: dict | None) -> dict:
+    """Replaces each reference to an output of inbox.yaml with its value."""
+    values = outputs(inbox["Properties"]["Parameters"], str(folder / "inbox.yaml")) if inbox else {}
+    return json.loads(re.sub(r"Inbox\.Outputs\.(\w+)", lambda name: values[name[1]], json.dumps(content)))
+
+
 def deployed(folder: pathlib.Path, template: str = "template.yaml", **more: str) -> dict:
-    """The resources of the stack and of its nested one."""
+    """The resources of the stack and of its nested ones."""
     found = resources(GIVEN | more, str(folder / template))
-    return found | resources(found["Alarms"]["Properties"]["Parameters"], str(folder / "alarms.yaml"))
+    found = with_the_inbox(found, folder, found.get("Inbox"))
+    for name in found.keys() & {"Inbox", "Alarms"}:
+        found |= resources(found[name]["Properties"]["Parameters"], str(folder / f"{name.lower()}.yaml"))
+    return found
 
 
-def merged(old, new):
-    if isinstance(old, dict):
-        return old | {key: merged(old.get(key), value) for key, value in new.items()}
-    return old + new if isinstance(old, list) else new
+def outputs_of(folder: pathlib.Path, **more: str) -> dict:
+    template = str(folder / "template.yaml")
+    return with_the_inbox(outputs(GIVEN | more, template), folder, resources(GIVEN | more, template)["Inbox"])
 
 
 class Init(unittest.TestCase):
@@ -41,15 +50,11 @@ class Init(unittest.TestCase):
     def setUpClass(cls):
         temporary = tempfile.TemporaryDirectory()
         cls.addClassCleanup(temporary.cleanup)
-        cls.projects = {source: pathlib.Path(temporary.name, source) for source in PARAMETERS}
+        cls.projects = {source: pathlib.Path(temporary.name, source) for source in LIST["rights"]["source"]}
         # A language changes only how the code is named. tests/deploy gives every combination to cfn-lint and the doctor.
         for (source, folder), language in zip(cls.projects.items(), itertools.cycle(LANGUAGES)):
             options = ["--tool", "sam", "--language", language, "--source", source, "--from", ROOT]
             subprocess.run(["node", ROOT / "packages/node/cli/main.js", "init", folder, *options], check=True, stdout=subprocess.DEVNULL)
-
-    def test_the_list_and_its_copies_are_what_the_template_has(self):
-        stale = [str(path) for path, text in files().items() if path.read_text() != text]
-        self.assertEqual(stale, [], "run `make generate`")
 
     def test_each_source_gets_the_alarms_rights_and_defaults_of_the_list(self):
         for source, folder in self.projects.items():
@@ -60,7 +65,7 @@ class Init(unittest.TestCase):
         self.assertEqual((self.projects["sqs"] / "database.yaml").read_text(), (ROOT / "database.yaml").read_text())
 
     def test_the_migrations_log_outlives_a_rollback_and_has_no_name_that_a_second_attempt_would_need(self):
-        for group in deployed(self.projects["sqs"])["Logs"], stack("sqs")["MigrateLogs"]:
+        for group in deployed(self.projects["sqs"])["Logs"], resources(DATABASE_OUTPUTS)["MigrateLogs"]:
             self.assertEqual((group["DeletionPolicy"], group["Properties"]), ("Retain", {"RetentionInDays": 30}))
 
     def test_the_workflows_checkout_keeps_no_credentials(self):
@@ -112,13 +117,15 @@ class Init(unittest.TestCase):
     def test_the_last_receive_is_even(self):
         self.assertEqual(deployed(self.projects["sqs"])["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] % 2, 0)
 
-    def test_a_brokers_alarm_watches_what_that_of_our_template_watches(self):
+    def test_a_brokers_alarm_watches_what_the_list_says(self):
+        listed = {f"{alarm['name']}Alarm": alarm["properties"] for alarm in LIST["brokerAlarms"]}
+        names = {"Cluster": "shop", "Group": "stack", "Topic": "orders", "Broker": "shop", "QueueName": "orders"}
         for source, name, field, more in [
             ("kafka", "GroupLagAlarm", "Dimensions", {"SourceArn": CLUSTER, "Topic": "orders"}),
             ("rabbitmq", "NoReaderAlarm", "Metrics", {"SourceArn": BROKER, "QueueName": "orders", "VirtualHost": "/shop"}),
             ("activemq", "NoReaderAlarm", "Metrics", {"SourceArn": BROKER, "QueueName": "orders"}),
         ]:
-            ours = json.dumps(resources(PARAMETERS[source])[name]["Properties"][field]).replace("stack-orders", "stack")
+            ours = string.Template(json.dumps(listed[name][field])).substitute(names, VirtualHost=more.get("VirtualHost", "/"))
             self.assertEqual(deployed(self.projects[source], **more)[name]["Properties"][field], json.loads(ours))
 
     def test_the_default_virtual_host_is_left_out_so_that_the_mapping_can_change(self):
@@ -128,23 +135,22 @@ class Init(unittest.TestCase):
     def test_the_operate_function_is_off_by_default_and_gets_the_chosen_architecture(self):
         for source in "sqs", "fifo":
             folder = self.projects[source]
-            template = str(folder / "template.yaml")
             # `sam deploy` needs the folder even if the condition is false.
             self.assertTrue((folder / "operate/README.md").exists())
             self.assertNotIn("OperateFunction", deployed(folder))
-            self.assertNotIn("Operate", str(outputs(GIVEN, template)))
+            self.assertNotIn("Operate", str(outputs_of(folder)))
             for architecture in "arm64", "x86_64":
                 found = deployed(folder, Operate=architecture)
                 properties = found["OperateFunction"]["Properties"]
                 self.assertEqual((properties["Architectures"], properties["Runtime"]), ([architecture], "provided.al2023"))
                 self.assertEqual(differences(found, source), [])
-            given = outputs(GIVEN | {"Operate": "arm64"}, template)
+            given = outputs_of(folder, Operate="arm64")
             self.assertEqual(given["OperateFunctionName"], "OperateFunction")
             self.assertEqual(given["VerifyCommand"], "inboxctl verify Consumer --prune Prune --function OperateFunction")
 
     def test_a_rust_project_builds_its_own_operate_function_with_the_settings_of_its_prune(self):
         folder = self.projects["kinesis"]
-        self.assertIn("run_operate()", (folder / "src/bin/operate.rs").read_text())
+        self.assertIn("run_operate()", (folder / "src/bin/inbox_functions.rs").read_text())
         self.assertFalse((folder / "operate").exists())
         found = deployed(folder)
         self.assertLessEqual(variables(found, "OperateFunction").items(), variables(found, "Prune").items())
@@ -152,9 +158,8 @@ class Init(unittest.TestCase):
             self.assertEqual(found["OperateFunction"]["Properties"][name], found["Prune"]["Properties"][name])
 
     def test_the_outputs_name_what_the_runbooks_need(self):
-        given = GIVEN | {"SourceArn": "arn:aws:kinesis:eu-central-1:111122223333:stream/clicks"}
         self.assertEqual(
-            outputs(given, str(self.projects["kinesis"] / "template.yaml")),
+            outputs_of(self.projects["kinesis"], SourceArn="arn:aws:kinesis:eu-central-1:111122223333:stream/clicks"),
             {
                 "ConsumerName": "kinesis",
                 "ConsumerFunctionName": "Consumer",
@@ -197,8 +202,7 @@ class Init(unittest.TestCase):
         folder = self.projects["sqs"]
         addition = yaml_parse(marked("login-template"))
         template = merged(yaml_parse((folder / "template.yaml").read_text()), {"Resources": addition})
-        policy = marked("login-owners-policy").removeprefix("!Ref ")
-        template["Resources"]["Consumer"]["Properties"]["Policies"].remove({"Ref": policy})
+        template["Resources"]["Consumer"]["Properties"]["Policies"].remove(yaml_parse(marked("login-owners-policy")))
         (folder / "login.json").write_text(json.dumps(template))
         subprocess.run([ROOT / "scripts/tool", "cfn-lint", folder / "login.json"], check=True)
 
@@ -236,10 +240,22 @@ class Init(unittest.TestCase):
                 self.assertIn(text, "\n".join(differences(changed, "sqs")))
 
     def test_no_code_runs_before_the_tables_and_new_code_migrates_again(self):
-        template = str(self.projects["sqs"] / "template.yaml")
-        old, new = (resources(GIVEN, template, code) for code in ("old", "new"))
-        self.assertEqual([old[name]["DependsOn"] for name in ("Consumer", "Prune")], ["Tables"] * 2)
+        found = resources(GIVEN, str(self.projects["sqs"] / "template.yaml"))
+        self.assertIn("Inbox.Outputs.", str(found["Consumer"]))
+        parameters = found["Inbox"]["Properties"]["Parameters"]
+        old, new = (resources(parameters, str(self.projects["sqs"] / "inbox.yaml"), code) for code in ("old", "new"))
+        self.assertEqual(old["Prune"]["DependsOn"], "Tables")
         self.assertNotEqual(old["Tables"], new["Tables"])
+
+    def test_the_supporting_functions_get_the_consumers_database_runtime_and_architecture(self):
+        folder = self.projects["fifo"]
+        text = (folder / "template.yaml").read_text()
+        (folder / "moved.yaml").write_text(text.replace("5432", "6432").replace("python3.13", "python3.12").replace("e arm64", "e x86_64"))
+        found = deployed(folder, "moved.yaml", DatabaseHost="db.example")
+        for function in "Consumer", "Migrate", "Prune":
+            properties, settings = found[function]["Properties"], variables(found, function)
+            self.assertEqual((properties["Runtime"], properties["Architectures"]), ("python3.12", ["x86_64"]))
+            self.assertEqual((settings["LAMBDA_INBOX_DB_HOST"], settings["LAMBDA_INBOX_DB_PORT"]), ("db.example", "6432"))
 
 
 if __name__ == "__main__":

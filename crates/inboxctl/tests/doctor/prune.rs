@@ -5,16 +5,50 @@ use serde_json::{Map, json};
 use std::path::Path;
 
 #[test]
-fn a_keys_option_that_the_templates_prune_would_refuse_is_one_error() {
+fn a_retention_that_the_templates_prune_would_refuse_is_one_error() {
     let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../template.yaml");
     for days in ["3d", "14d", "17d"] {
-        let source = format!("SourceQueue=standard,keys={days}");
-        let (report, code) = report(&template, &["--parameter", &source]);
+        let retention = format!("KeyRetentionDays={}", days.trim_end_matches('d'));
+        let (report, code) = report(&template, &["--parameter", &retention]);
         let findings = report["findings"].as_array().unwrap();
         assert_eq!((findings.len(), code), (1, Some(1)), "{report}");
         assert_has(
             findings[0]["seen"].as_str().unwrap(),
             &["refuses to run", days, "18d (LAMBDA_INBOX_QUEUE_RETENTION)"],
+        );
+    }
+}
+
+#[test]
+fn the_prune_in_a_nested_application_is_compared_with_the_parents_queue() {
+    let prune = json!({
+        "Type": "AWS::Serverless::Function",
+        "Properties": {"Environment": {"Variables": {"LAMBDA_INBOX_RETENTION": {"Ref": "Keys"}}}},
+    });
+    // The operate function has a prune's variables too.
+    let nested = json!({
+        "Parameters": {"Keys": {"Type": "String"}},
+        "Resources": {"Prune": prune, "Operate": prune},
+    });
+    let nested = file("nested-prune.json", &nested.to_string());
+    for (keys, is_reported) in [("9d", true), ("11d", false)] {
+        let parent = json!({"Resources": {
+            "Tickets": {"Type": "AWS::SQS::Queue", "Properties": {"MessageRetentionPeriod": 864_000}},
+            "Desk": {"Type": "AWS::Serverless::Function", "Properties": {
+                "Environment": {"Variables": {"LAMBDA_INBOX_FAILURE_LOG": "on"}},
+                "Events": {"New": {"Type": "SQS", "Properties": {"Queue": {"Fn::GetAtt": "Tickets.Arn"}}}},
+            }},
+            "Inbox": {"Type": "AWS::Serverless::Application", "Properties": {
+                "Location": nested,
+                "Parameters": {"Keys": keys},
+            }},
+        }});
+        let (report, _) = report(&file("parent-of-prune.json", &parent.to_string()), &[]);
+        let findings = report["findings"].to_string();
+        assert_eq!(
+            findings.contains("keys-pruned-too-early"),
+            is_reported,
+            "{report}"
         );
     }
 }
