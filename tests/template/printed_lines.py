@@ -8,7 +8,7 @@ from samcli.yamlhelper import yaml_dump, yaml_parse
 
 
 def merged(old, new):
-    if isinstance(old, dict):
+    if isinstance(old, dict) and isinstance(new, dict):
         return old | {key: merged(old.get(key), value) for key, value in new.items()}
     return old + new if isinstance(old, list) else new
 

@@ -8,8 +8,8 @@ import tempfile
 import unittest
 
 from expanded import ROOT
+from printed_lines import merged
 from samcli.yamlhelper import yaml_parse
-from test_init import merged
 
 sys.path.append(str(ROOT / "tests/manual"))
 
