@@ -114,6 +114,15 @@ BEGIN
     END IF;
 END $$;
 
+-- Version 35 added this column.
+DO $$
+BEGIN
+    IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_failure') AND attname = 'transport_message_id')
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_failure') AND attname = 'group_id') THEN
+        ALTER TABLE lambda_inbox.inbox_failure ADD group_id text COLLATE "C";
+    END IF;
+END $$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $$
 DECLARE

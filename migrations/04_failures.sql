@@ -22,6 +22,8 @@ BEGIN
             error                text        NOT NULL,
             -- How often SQS had delivered the message.
             receive_count        integer     NOT NULL,
+            -- The message group, if the message is from a FIFO queue.
+            group_id             text        COLLATE "C",
 
             -- The time comes first, so that the prune can use this index. Logical replication needs a primary key.
             CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
@@ -63,11 +65,26 @@ EXCEPTION WHEN data_exception THEN
 END $$;
 
 -- Adds a row to the failure log. Strings from a message are passed as UTF-8 bytes, for readable().
+--
+-- A FIFO message can fail up to 1,000 times, so after the 22 receives that a standard queue gets by default, only every tenth is recorded.
+-- The lock timeout is shorter than the callers' time limits, because a backend keeps waiting for a lock after its client has given up.
+CREATE OR REPLACE FUNCTION lambda_inbox.log_failed_attempt(
+    consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer, group_id bytea
+) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '250ms' AS $$
+BEGIN
+    IF receive_count <= 22 OR receive_count % 10 = 0 THEN
+        INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count, group_id)
+        VALUES ($1, lambda_inbox.readable($2), lambda_inbox.readable($3), lambda_inbox.readable($4), $5, $6, lambda_inbox.readable($7), $8,
+            nullif(lambda_inbox.readable($9), ''));
+    END IF;
+END $$;
+
+-- Only release 0.2 calls this function. It can't get another argument, because that release's role script grants it by its signature.
 CREATE OR REPLACE FUNCTION lambda_inbox.log_failure(
     consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
 ) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count)
-    VALUES ($1, lambda_inbox.readable($2), lambda_inbox.readable($3), lambda_inbox.readable($4), $5, $6, lambda_inbox.readable($7), $8);
+    PERFORM lambda_inbox.log_failed_attempt($1, $2, $3, $4, $5, $6, $7, $8, NULL);
 END $$;

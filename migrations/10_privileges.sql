@@ -25,6 +25,7 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.last_commit(text),
     lambda_inbox.limit_statement_time(integer, boolean),
     lambda_inbox.lock_unsent(uuid[], xid8[], interval),
+    lambda_inbox.log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea),
     lambda_inbox.look_up_set(text, jsonb),
     lambda_inbox.may_prune_now(text[], integer),
     lambda_inbox.members_of(jsonb),

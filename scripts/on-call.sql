@@ -224,7 +224,7 @@ CREATE OR REPLACE FUNCTION pg_temp.matches(VARIADIC text[]) RETURNS boolean RETU
   WHERE stored || ' ' || pg_temp.unescaped(stored)
     ~* ('(?<![[:alnum:]][._+-]?)' || regexp_replace(word, '\W', '\\\&', 'g') || '(?![._-]?[[:alnum:]])'));
 SELECT * FROM lambda_inbox.inbox_call WHERE pg_temp.matches(id, result, message_source, message_id);
-SELECT * FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, error);
+SELECT * FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, group_id, error);
 SELECT * FROM lambda_inbox.outbox WHERE pg_temp.matches(group_id, body, attributes::text, error);
 SELECT id, consumer, key, content FROM lambda_inbox.inbox_parked, encode(record, 'escape') AS envelope, LATERAL (
   SELECT string_agg(encode(decode(found[1], 'base64'), 'escape'), ' ') AS content
@@ -238,7 +238,7 @@ WHERE pg_temp.matches(key, reason, envelope, content);
 UPDATE lambda_inbox.inbox_call SET result = '{"id": "erased", "reference": "erased", "status": "erased"}', result_kind = 'json',
   message_source = NULL, message_id = NULL
 WHERE consumer = 'payments' AND name = 'charge' AND result IS NOT NULL AND pg_temp.matches(id, result, message_source, message_id);
-DELETE FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, error);
+DELETE FROM lambda_inbox.inbox_failure WHERE pg_temp.matches(message_id, group_id, error);
 DELETE FROM lambda_inbox.outbox WHERE done_at IS NOT NULL AND pg_temp.matches(group_id, body, attributes::text, error);
 
 -- ## Drop the schema
@@ -260,8 +260,8 @@ DO $$ BEGIN
   DROP FUNCTION IF EXISTS accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set,
     commit_in_two_phases, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
     has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
-    limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of,
-    next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, other_readers, outbox_backlog,
+    limit_statement_time, lock_call, lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now,
+    members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, other_readers, outbox_backlog,
     outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish,
     publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call,
     seconds_of, session_waits, shared_names, source_of, stop_retry, stored_id, take_from, take_records,

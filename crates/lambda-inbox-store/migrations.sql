@@ -761,6 +761,15 @@ BEGIN
     END IF;
 END $$;
 
+-- Version 35 added this column.
+DO $$
+BEGIN
+    IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_failure') AND attname = 'transport_message_id')
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_failure') AND attname = 'group_id') THEN
+        ALTER TABLE lambda_inbox.inbox_failure ADD group_id text COLLATE "C";
+    END IF;
+END $$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $$
 DECLARE
@@ -816,6 +825,8 @@ BEGIN
             error                text        NOT NULL,
             -- How often SQS had delivered the message.
             receive_count        integer     NOT NULL,
+            -- The message group, if the message is from a FIFO queue.
+            group_id             text        COLLATE "C",
 
             -- The time comes first, so that the prune can use this index. Logical replication needs a primary key.
             CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
@@ -857,13 +868,28 @@ EXCEPTION WHEN data_exception THEN
 END $$;
 
 -- Adds a row to the failure log. Strings from a message are passed as UTF-8 bytes, for readable().
+--
+-- A FIFO message can fail up to 1,000 times, so after the 22 receives that a standard queue gets by default, only every tenth is recorded.
+-- The lock timeout is shorter than the callers' time limits, because a backend keeps waiting for a lock after its client has given up.
+CREATE OR REPLACE FUNCTION lambda_inbox.log_failed_attempt(
+    consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer, group_id bytea
+) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '250ms' AS $$
+BEGIN
+    IF receive_count <= 22 OR receive_count % 10 = 0 THEN
+        INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count, group_id)
+        VALUES ($1, lambda_inbox.readable($2), lambda_inbox.readable($3), lambda_inbox.readable($4), $5, $6, lambda_inbox.readable($7), $8,
+            nullif(lambda_inbox.readable($9), ''));
+    END IF;
+END $$;
+
+-- Only release 0.2 calls this function. It can't get another argument, because that release's role script grants it by its signature.
 CREATE OR REPLACE FUNCTION lambda_inbox.log_failure(
     consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
 ) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count)
-    VALUES ($1, lambda_inbox.readable($2), lambda_inbox.readable($3), lambda_inbox.readable($4), $5, $6, lambda_inbox.readable($7), $8);
+    PERFORM lambda_inbox.log_failed_attempt($1, $2, $3, $4, $5, $6, $7, $8, NULL);
 END $$;
 
 -- migrations/05_outbox.sql
@@ -2910,6 +2936,7 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.last_commit(text),
     lambda_inbox.limit_statement_time(integer, boolean),
     lambda_inbox.lock_unsent(uuid[], xid8[], interval),
+    lambda_inbox.log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea),
     lambda_inbox.look_up_set(text, jsonb),
     lambda_inbox.may_prune_now(text[], integer),
     lambda_inbox.members_of(jsonb),
@@ -3042,7 +3069,7 @@ BEGIN
     END IF;
 END $$;
 
-INSERT INTO lambda_inbox.migration (version, description) VALUES (34, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO lambda_inbox.migration (version, description) VALUES (35, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.

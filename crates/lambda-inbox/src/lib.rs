@@ -39,6 +39,7 @@ mod outcome;
 mod postgres;
 mod process;
 mod record;
+mod redact;
 #[cfg(feature = "redis")]
 pub mod redis;
 mod router;

@@ -4,6 +4,7 @@
 //! Each record gets exactly one, and the partial batch response is built from them.
 
 use crate::error::Outage;
+use crate::redact::redact_urls;
 use lambda_inbox_store::{Consumer, Key};
 use std::borrow::Cow;
 use std::fmt;
@@ -89,7 +90,7 @@ pub struct Report {
     /// What happened to the record.
     pub outcome: Outcome,
     /// The reason for the outcome, which is `None` only for [`Outcome::Processed`]. It never quotes
-    /// the body, unless your own error message does.
+    /// the body, unless your own error message does. A URL's login and query are removed.
     pub reason: Option<String>,
 }
 
@@ -149,9 +150,13 @@ impl Verdict {
     }
 
     pub(crate) fn new(outcome: Outcome, reason: impl Into<Cow<'static, str>>) -> Self {
+        let reason = match reason.into() {
+            Cow::Owned(text) => Cow::Owned(redact_urls(&text)),
+            constant @ Cow::Borrowed(_) => constant,
+        };
         Self {
             outcome,
-            reason: Some(reason.into()),
+            reason: Some(reason),
             sqlstate: None,
             detail: VerdictDetail::None,
             retry_delay: None,

@@ -7,6 +7,8 @@ const { test } = require('node:test');
 const { withoutStack } = require('../../node/core/batch/report');
 const { reason } = require('../../node/core/ground/errors');
 const { actionOf } = require('../../node/core/outcome/actions');
+const { read, readingOf } = require('../../node/core/record/messages');
+const { Permanent } = require('../../node/core/source/item');
 
 for (const { name, stage, sqlstate, action } of require('../../../tests/conformance/errors/actions.json')) {
   test(name, () => {
@@ -14,6 +16,18 @@ for (const { name, stage, sqlstate, action } of require('../../../tests/conforma
     assert.deepEqual([actionOf(stage, error), actionOf(stage, new Error('an ORM wraps it', { cause: error }))], [action, action]);
   });
 }
+
+for (const { name, error, logged } of require('../../../tests/conformance/errors/redaction.json')) {
+  test(`redaction: ${name}`, () => assert.equal(reason(new Error(error), 0), `Error: ${logged}`));
+}
+
+test("a key function's error is redacted too", () => {
+  const from = () => {
+    throw new Permanent('no order in /hooks?key=hunter2');
+  };
+  const { messages } = read({ Records: [{ messageId: 'm', body: '{}' }] }, readingOf({ key: { scope: 'orders', from } }));
+  assert.equal(messages[0].state.error.message, 'no order in /hooks?...');
+});
 
 function thrownBy(work) {
   try {

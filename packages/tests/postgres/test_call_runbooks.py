@@ -107,7 +107,7 @@ class Runbooks(unittest.TestCase):
 
     def test_a_subscriber_gets_the_columns_that_a_migration_adds(self) -> None:
         columns = """SELECT array_agg(concat_ws(' ', column_name, data_type, collation_name, is_nullable, column_default)
-            ORDER BY ordinal_position) FROM information_schema.columns WHERE table_name = 'inbox_call'"""
+            ORDER BY table_name, ordinal_position) FROM information_schema.columns WHERE table_name IN ('inbox_call', 'inbox_failure')"""
         subscriber = self.new_database()
         load_version_32(subscriber)
         psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")

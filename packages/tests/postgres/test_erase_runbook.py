@@ -84,7 +84,8 @@ class Runbook(unittest.TestCase):
             UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now() WHERE body LIKE 'sent%';
             INSERT INTO lambda_inbox.inbox_failure (consumer, message_id, outcome, error, receive_count)
             VALUES ('payments', 'm-1', 'failed', 'no ada+shop@example.com', 1), ('payments', 'order-7', 'failed', 'Ada', 1),
-                ('payments', 'm-2', 'failed', 'no bob@example.com', 1)""")
+                ('payments', 'm-2', 'failed', 'no bob@example.com', 1);
+            SELECT lambda_inbox.log_failed_attempt('payments', 'sqs', 'm-3', 'm-3', 'failed', NULL, 'no stock', 1, 'order-7')""")
 
         found, errors = self.psql(FIND + ERASE)
         self.assertEqual(errors, [])

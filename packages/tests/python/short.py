@@ -137,6 +137,9 @@ class Handler:
     async def fails(self):
         raise ValueError("the card was declined")
 
+    async def quotes_a_url(self):
+        raise OSError("401 for https://shop:hunter2@tax.example/rates?key=hunter2")
+
     async def fails_in_a_query(self):
         await self.sql("SELECT * FROM missing")
 

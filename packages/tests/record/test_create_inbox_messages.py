@@ -62,6 +62,35 @@ class Messages(SideBySide):
         self.assertCountEqual(function.sql(rows).fetchall(), expected)
 
     @for_each
+    def test_no_log_has_the_login_or_query_of_a_url(self, function):
+        failing = message("quotes a url")
+        self.assert_back(function, [failing], [failing], options={"failureLog": True})
+        (stored,) = function.sql("SELECT error FROM lambda_inbox.inbox_failure").fetchone()
+        for reason in stored, function.report(failing)["reason"]:
+            self.assertIn("401 for https://...@tax.example/rates?...", reason)
+        self.assertNotIn("hunter2", function.logged())
+
+    @for_each
+    def test_the_failure_log_has_only_the_groups_of_a_fifo_queue(self, function):
+        fair = message("fails")
+        fair["attributes"]["MessageGroupId"] = "fair"
+        for event in {"Records": [message("fails", "ordered")]}, {"Records": [fair]}, kinesis(("k1", "partition", '{"does": "fails"}')):
+            function.invoke(event, options={"failureLog": True})
+        groups = function.sql("SELECT group_id FROM lambda_inbox.inbox_failure ORDER BY 1").fetchall()
+        function.sql("DELETE FROM lambda_inbox.inbox_parked")
+        self.assertEqual(groups, [("ordered",), (None,), (None,)])
+
+    @for_each
+    def test_the_server_gives_up_on_a_locked_failure_log(self, function):
+        batch = [message("fails"), message()]
+        with function.database.connection.transaction():
+            function.sql("LOCK lambda_inbox.inbox_failure")
+            self.assert_back(function, batch, batch[:1], options={"failureLog": True}, still_clock=True)
+        (warning,) = (fields for fields in function.warnings() if fields["message"] == "the failure log was not written")
+        self.assertIn("lock timeout", warning["reason"])
+        self.assert_booked(function, batch[1])
+
+    @for_each
     def test_a_record_of_a_stream_holds_up_its_group_until_it_is_parked(self, function):
         hasty = self.start(function, LAMBDA_INBOX_PARK_AFTER_S="0", LAMBDA_INBOX_OVERTAKE="on")
         event = kinesis(("a1", "a", "{}"), ("a2", "a", '{"does": "fails"}'), ("b1", "b", "no JSON"), ("b2", "b", "{}"), ("a3", "a", "{}"))

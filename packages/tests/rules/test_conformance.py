@@ -10,13 +10,15 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox._core.clients.join.errors import CONFLICTS, REFUSALS
+from lambda_inbox._core.ground.errors import first_line
 from lambda_inbox._core.ground.statement import write_of
 from lambda_inbox._core.key.key import idempotency_key
-from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
+from lambda_inbox._core.key.strategy import Attribute, Custom, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
 from lambda_inbox._core.outcome.actions import action_of
 from lambda_inbox._core.outcome.returned import failure_in
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
+from lambda_inbox._core.source.item import Permanent
 from lambda_inbox._core.streams.parking.table import row_id
 
 FOLDER = ROOT / "tests/conformance"
@@ -158,6 +160,17 @@ class Conformance(unittest.TestCase):
         for case in json.loads((FOLDER / "errors/actions.json").read_bytes()):
             error = type("DriverError", (Exception,), {"sqlstate": case["sqlstate"]})()
             self.assertEqual(action_of(case["stage"], error), case["action"], case["name"])
+
+    def test_an_error_is_logged_without_logins_and_queries(self):
+        for case in json.loads((FOLDER / "errors/redaction.json").read_bytes()):
+            self.assertEqual(first_line(OSError(case["error"])), f"OSError: {case['logged']}", case["name"])
+
+    def test_the_error_of_a_key_function_is_redacted_too(self):
+        def refuse(_):
+            raise Permanent("no order in /hooks?key=hunter2")
+
+        (message,), _ = read_event({"Records": [{"messageId": "m", "body": "{}"}]}, reading_of(key=Custom("orders", refuse)))
+        self.assertEqual(str(message.state.error), "no order in /hooks?...")
 
     def test_a_write_is_told_from_a_read(self):
         for case in json.loads((FOLDER / "handlers/writes.json").read_bytes()):

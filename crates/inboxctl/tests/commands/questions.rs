@@ -42,6 +42,36 @@ async fn explain_tells_who_has_booked_a_message_and_who_has_not() {
     assert!(!story.contains("not been processed by payments"), "{story}");
 }
 
+#[tokio::test]
+async fn explain_shows_repeated_failures_as_one_line() {
+    let mut world = World::migrated().await;
+    world
+        .sql(
+            "SELECT lambda_inbox.log_failed_attempt('payments', 'sqs', 'm-1', 'm-1', 'failed', NULL, \
+               format('HTTP %s for request req_%s', CASE n % 2 WHEN 0 THEN 503 ELSE 401 END, n)::bytea, n, NULL) \
+             FROM generate_series(1, 1000) AS n",
+        )
+        .await;
+    world
+        .sql("UPDATE lambda_inbox.inbox_failure SET failed_at = now() - (1000 - receive_count) * interval '6 minutes'")
+        .await;
+    let story = world.run(&["explain", "m-1"]).good();
+    let lines = Vec::from_iter(story.lines().filter(|line| line.contains("HTTP")));
+    let [unauthorized, unavailable] = lines[..] else {
+        panic!("{story}");
+    };
+    for (line, count, last) in [
+        (unauthorized, "failed 11 times", "receive 21: HTTP 401"),
+        (
+            unavailable,
+            "failed at least 109 times",
+            "receive 1000: HTTP 503",
+        ),
+    ] {
+        assert!(line.contains(count) && line.contains(last), "{story}");
+    }
+}
+
 /// The booking is another message's.
 #[tokio::test]
 async fn explain_names_a_message_that_has_the_key_of_another() {

@@ -40,6 +40,10 @@ const CONSUMER_PRIVILEGES: &[(&str, &str)] = &[
     ("EXECUTE", "look_up(text,text,text,bytea)"),
     (
         "EXECUTE",
+        "log_failed_attempt(text,bytea,bytea,bytea,text,text,bytea,integer,bytea)",
+    ),
+    (
+        "EXECUTE",
         "log_failure(text,bytea,bytea,bytea,text,text,bytea,integer)",
     ),
     ("EXECUTE", "readable(bytea)"),

@@ -32,12 +32,14 @@ pub struct FailedMessage {
     pub error: String,
     /// The number of times that SQS had delivered the message.
     pub receive_count: u32,
+    /// The message group, or `None` unless the message is from a FIFO queue.
+    pub group_id: Option<String>,
 }
 
 impl Connection {
     /// Writes a batch's failures in one round trip, and returns the connection if it is still
     /// usable. The server cancels the statement at `until`, except behind a pooler, where the
-    /// connection is closed instead.
+    /// connection is closed instead. After a message's 22nd receive, only every tenth is recorded.
     ///
     /// Cancel safe: dropping the future closes the connection, and either all rows are written or
     /// none.
@@ -124,11 +126,12 @@ fn log_failures_sql(schema: &Schema, consumer: &Consumer, failed: &[FailedMessag
         .texts(failed.iter().map(|row| Some(row.outcome)))
         .texts(failed.iter().map(|row| row.sqlstate.as_deref()))
         .utf8_texts(errors.iter().map(|error| Some(error.as_str())))
-        .numbers(failed.iter().map(|row| Some(i64::from(row.receive_count))));
+        .numbers(failed.iter().map(|row| Some(i64::from(row.receive_count))))
+        .utf8_texts(failed.iter().map(|row| row.group_id.as_deref()));
     let sql = format!(
-        "SELECT {}.log_failure(?1, source, message_id, delivery, outcome, state, error, receive_count) \
-         FROM unnest(?2::bytea[], ?3::bytea[], ?4::bytea[], ?5::text[], ?6::text[], ?7::bytea[], ?8::int4[]) \
-           AS failure (source, message_id, delivery, outcome, state, error, receive_count) \
+        "SELECT {}.log_failed_attempt(?1, source, message_id, delivery, outcome, state, error, receive_count, group_id) \
+         FROM unnest(?2::bytea[], ?3::bytea[], ?4::bytea[], ?5::text[], ?6::text[], ?7::bytea[], ?8::int4[], ?9::bytea[]) \
+           AS failure (source, message_id, delivery, outcome, state, error, receive_count, group_id) \
          WHERE {}",
         schema.quoted(),
         schema.require_supported_sql()

@@ -7,10 +7,10 @@
 use super::Schema;
 
 /// The oldest schema version that this release works with.
-pub const SCHEMA_VERSION_MIN: i64 = 34;
+pub const SCHEMA_VERSION_MIN: i64 = 35;
 
 /// A function that the migration to [`SCHEMA_VERSION_MIN`] creates.
-const NEWEST_FUNCTION: &str = "accept_call(uuid, text)";
+const NEWEST_FUNCTION: &str = "log_failed_attempt";
 
 impl Schema {
     /// Returns an SQL condition that is true if the schema has [`SCHEMA_VERSION_MIN`] or later.
@@ -19,7 +19,7 @@ impl Schema {
     /// cannot read that table, and a logical subscriber has its rows without the functions.
     pub(crate) fn is_supported_sql(&self) -> String {
         let schema = self.quoted();
-        format!("to_regprocedure('{schema}.{NEWEST_FUNCTION}') IS NOT NULL")
+        format!("to_regproc('{schema}.{NEWEST_FUNCTION}') IS NOT NULL")
     }
 
     /// Returns an SQL condition that raises [`SCHEMA_OUTDATED`](super::SCHEMA_OUTDATED) on an older

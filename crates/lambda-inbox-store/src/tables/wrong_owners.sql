@@ -46,6 +46,7 @@ WITH inbox AS (
         'limit_statement_time(integer, boolean)',
         'lock_call(text, text, text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
+        'log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
         'look_up(text, text, text, bytea)',
         'look_up_set(text, jsonb)',

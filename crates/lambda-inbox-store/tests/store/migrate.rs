@@ -229,13 +229,13 @@ async fn each_migration_brings_back_the_functions_and_the_trigger_that_lets_only
     }
 }
 
-/// `inbox_call` gets new columns, but no message's transaction uses that table.
+/// `inbox_call` and `inbox_failure` get new columns, but no message's transaction uses them.
 #[tokio::test]
 async fn an_upgrade_from_the_last_release_does_not_wait_for_running_handlers() {
     let database = TestDatabase::create().await.unwrap();
     let mut consumer = database.connect().await.unwrap();
     let writing = "COMMIT; BEGIN; SET LOCAL search_path = lambda_inbox; \
-        LOCK inbox, inbox_by_time, inbox_failure, inbox_parked, inbox_reader, outbox IN ROW EXCLUSIVE MODE";
+        LOCK inbox, inbox_by_time, inbox_parked, inbox_reader, outbox IN ROW EXCLUSIVE MODE";
     let sql = AssertSqlSafe(format!("BEGIN; {} {writing}", dump("32")));
     sqlx::raw_sql(sql).execute(&mut consumer).await.unwrap();
     let mut connection = database.connect().await.unwrap();

@@ -22,6 +22,10 @@ const HASHES: &[(i64, &str)] = &[
         34,
         "56be4ba7605ab2258b5ba0ceb24bca04c57c184a0bfe5d5239e4f530b7f15d9d",
     ),
+    (
+        35,
+        "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
+    ),
 ];
 
 /// The schema version of the last release, whose functions keep running during a deployment.
@@ -160,6 +164,28 @@ async fn each_call_of_the_last_release_finds_exactly_one_function() {
             "{name}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_warm_consumer_of_the_last_release_keeps_writing_the_failure_log() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut admin = database.connect().await.unwrap();
+    let login = database.create_role(&[]).await.unwrap();
+    let role = login.get_username();
+    run(&mut admin, dump(LAST_RELEASE)).await;
+    let grants = format!(
+        "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; \
+         GRANT USAGE ON SCHEMA lambda_inbox TO {role}; GRANT INSERT ON lambda_inbox.inbox_failure TO {role}"
+    );
+    run(&mut admin, grants).await;
+    let mut consumer = PgConnection::connect_with(&login).await.unwrap();
+    let log =
+        "SELECT lambda_inbox.log_failure('warm', 'sqs', 'm-1', 'm-1', 'failed', NULL, 'no', 1)";
+    consumer.execute(log).await.unwrap();
+    migrate(&mut admin, &Schema::default()).await.unwrap();
+    consumer.execute(log).await.unwrap();
+    let rows = "SELECT FROM lambda_inbox.inbox_failure WHERE consumer = 'warm'";
+    assert_eq!(admin.execute(rows).await.unwrap().rows_affected(), 2);
 }
 
 async fn signatures(connection: &mut PgConnection) -> Vec<(String, String, String)> {

@@ -13,6 +13,12 @@ const AUTHORITY_FIX =
 /** No such schema, table, function or column; no right. */
 const SQLSTATES = ['3F000', '42P01', '42883', '42703', '42501'];
 
+/** Matches after `://`. A password may contain an unescaped `/` or `?`, so a colon without a port extends the login to the next `@`. */
+const URL_LOGIN = /^(?:[^\s/?:]*:(?!\d+[/?])[^\s@]*(?=@))?[^\s/?]*@/;
+
+/** From the first parameter to the end of the word, without closing punctuation. */
+const URL_QUERY = /([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z\d]))\S*[^\s.,:;'")\]}>]/g;
+
 /** A claim throws it, so that the transaction of a duplicate is rolled back. */
 class Duplicate extends Error {}
 
@@ -106,7 +112,7 @@ function reason(thrown, depth = 20) {
     const texts = [...outerTexts(errors), `${cause.name ?? 'Error'}: ${withoutValue(error, `${text}`)}`];
     // The stack begins with the message, in which a line of a query's value can look like a frame.
     const frames = String(error.stack).replace(String(error.message), '').match(/^ +at .*$/gm) ?? [];
-    return [texts.join('; caused by '), ...frames.slice(0, depth)].join('\n');
+    return redactUrls([texts.join('; caused by '), ...frames.slice(0, depth)].join('\n'));
   } catch {
     // A handler can throw anything, and its record must still be parked.
     return 'Error: (no message)';
@@ -166,6 +172,16 @@ function withoutValue(error, text) {
 }
 
 /**
+ * Replaces the login and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password or API
+ * key. tests/conformance/errors has the rule.
+ * @type {(text: string) => string}
+ */
+function redactUrls(text) {
+  const [start, ...urls] = text.split('://');
+  return [start, ...urls.map((url) => url.replace(URL_LOGIN, '...@'))].join('://').replace(URL_QUERY, '$1...');
+}
+
+/**
  * An id for the log. On RabbitMQ the producer chooses it, and must not be able to begin a line.
  * @type {(id: string) => string}
  */
@@ -173,4 +189,4 @@ function printable(id) {
   return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
-module.exports = { Duplicate, NotDone, Violation, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };
+module.exports = { Duplicate, NotDone, Violation, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, redactUrls, sqlstate, unlisted, withFix };

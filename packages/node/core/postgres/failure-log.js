@@ -23,11 +23,14 @@ const FAILURE_LOG_FIX =
  */
 async function writeFailureLog({ consumer, form: { write, rollBack }, log, ends }, judged) {
   const failed = judged.filter(({ verdict }) => ['failed', 'poison', 'mismatch', 'unknown'].includes(verdict.outcome));
-  const calls = failed.map(({ message: { key, record, state }, verdict }) => {
+  const calls = failed.map(({ message: { key, record, state, group, item }, verdict }) => {
     const [ids, code] = [[key?.source, key?.id, record.messageId].map(bytes), sqlstate(state.error)];
     const receives = /^\d{1,9}$/.exec(record.attributes?.ApproximateReceiveCount)?.[0] ?? 1;
     const why = bytes(withoutStack(verdict)?.replaceAll('\0', '').slice(0, 2000) ?? '');
-    return `CAST(${schema()}.log_failure(${[literal(consumer), ...ids, literal(verdict.outcome), code ? literal(code) : 'NULL', why, receives]}) AS text)`;
+    // A stream's group is left out, because it can be part of the record's data.
+    const fifoGroup = bytes(item ? null : group);
+    const values = [literal(consumer), ...ids, literal(verdict.outcome), code ? literal(code) : 'NULL', why, receives, fifoGroup];
+    return `CAST(${schema()}.log_failed_attempt(${values}) AS text)`;
   });
   if (!calls.length) return;
   const sql = `SELECT array_to_string(ARRAY[${calls}], '')`;

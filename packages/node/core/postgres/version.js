@@ -5,10 +5,10 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 34;
+const SCHEMA_VERSION_MIN = 35;
 
 /** A function that the migration to that version creates. */
-const NEWEST_FUNCTION = 'accept_call(uuid, text)';
+const NEWEST_FUNCTION = 'log_failed_attempt';
 
 const OUTDATED =
   `the inbox's tables are older than schema version ${SCHEMA_VERSION_MIN}, which this release needs: ` +
@@ -18,6 +18,6 @@ const OUTDATED =
  * An SQL condition that is true if the schema is too old. It looks for a function instead of reading the table `migration`, because a
  * consumer's role cannot read that table, and a logical subscriber has its rows without the functions.
  */
-const isOutdatedSql = () => `to_regprocedure(${literal(`${schema()}.${NEWEST_FUNCTION}`)}) IS NULL`;
+const isOutdatedSql = () => `to_regproc(${literal(`${schema()}.${NEWEST_FUNCTION}`)}) IS NULL`;
 
 module.exports = { OUTDATED, isOutdatedSql };

@@ -2,6 +2,7 @@
 
 // Gives a record its key and its fingerprint, or the reason why it can never run. What few records need is loaded at its first use.
 
+const { redactUrls } = require('../ground/errors');
 const { fingerprintOf, fingerprintOfBytes } = require('../key/fingerprint');
 const { decode, textOf } = require('../source/item');
 const { byMessageId, idOf, keyOf } = require('../key/key');
@@ -56,7 +57,7 @@ function identify(raw, reading, item) {
     if (length > HUGE && POSITIONS.test(message.key.source)) message.fingerprint = fingerprintOfBytes(subject.record.bytes ?? '');
     else if (!message.needsNoHash) message.fingerprint = fingerprint(subject, message.found, reading);
   } catch (/** @type {any} */ error) {
-    message.state.noteDefect(require('../source/body').withAdvice(error.message, subject.record));
+    message.state.noteDefect(require('../source/body').withAdvice(redactUrls(String(error.message)), subject.record));
   }
   return message;
 }

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 34. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 35. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -65,6 +65,7 @@ WITH inbox AS (
         'limit_statement_time(integer, boolean)',
         'lock_call(text, text, text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
+        'log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
         'look_up(text, text, text, bytea)',
         'look_up_set(text, jsonb)',
@@ -182,7 +183,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 34 THEN
+IF found_version > 35 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -195,7 +196,7 @@ IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
+    our_functions name[] := '{accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -240,13 +241,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 34 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 35 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 34) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 35) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -1013,6 +1014,15 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
+-- Version 35 added this column.
+DO $_______________________________________________________________$
+BEGIN
+    IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id')
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'group_id') THEN
+        ALTER TABLE "lambda_inbox".inbox_failure ADD group_id text COLLATE "C";
+    END IF;
+END $_______________________________________________________________$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $_______________________________________________________________$
 DECLARE
@@ -1068,6 +1078,8 @@ BEGIN
             error                text        NOT NULL,
             -- How often SQS had delivered the message.
             receive_count        integer     NOT NULL,
+            -- The message group, if the message is from a FIFO queue.
+            group_id             text        COLLATE "C",
 
             -- The time comes first, so that the prune can use this index. Logical replication needs a primary key.
             CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
@@ -1109,13 +1121,28 @@ EXCEPTION WHEN data_exception THEN
 END $_______________________________________________________________$;
 
 -- Adds a row to the failure log. Strings from a message are passed as UTF-8 bytes, for readable().
+--
+-- A FIFO message can fail up to 1,000 times, so after the 22 receives that a standard queue gets by default, only every tenth is recorded.
+-- The lock timeout is shorter than the callers' time limits, because a backend keeps waiting for a lock after its client has given up.
+CREATE OR REPLACE FUNCTION "lambda_inbox".log_failed_attempt(
+    consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer, group_id bytea
+) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '250ms' AS $_______________________________________________________________$
+BEGIN
+    IF receive_count <= 22 OR receive_count % 10 = 0 THEN
+        INSERT INTO "lambda_inbox".inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count, group_id)
+        VALUES ($1, "lambda_inbox".readable($2), "lambda_inbox".readable($3), "lambda_inbox".readable($4), $5, $6, "lambda_inbox".readable($7), $8,
+            nullif("lambda_inbox".readable($9), ''));
+    END IF;
+END $_______________________________________________________________$;
+
+-- Only release 0.2 calls this function. It can't get another argument, because that release's role script grants it by its signature.
 CREATE OR REPLACE FUNCTION "lambda_inbox".log_failure(
     consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
 ) RETURNS void
 LANGUAGE plpgsql AS $_______________________________________________________________$
 BEGIN
-    INSERT INTO "lambda_inbox".inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count)
-    VALUES ($1, "lambda_inbox".readable($2), "lambda_inbox".readable($3), "lambda_inbox".readable($4), $5, $6, "lambda_inbox".readable($7), $8);
+    PERFORM "lambda_inbox".log_failed_attempt($1, $2, $3, $4, $5, $6, $7, $8, NULL);
 END $_______________________________________________________________$;
 
 -- migrations/05_outbox.sql
@@ -3162,6 +3189,7 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".last_commit(text),
     "lambda_inbox".limit_statement_time(integer, boolean),
     "lambda_inbox".lock_unsent(uuid[], xid8[], interval),
+    "lambda_inbox".log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea),
     "lambda_inbox".look_up_set(text, jsonb),
     "lambda_inbox".may_prune_now(text[], integer),
     "lambda_inbox".members_of(jsonb),
@@ -3294,7 +3322,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (34, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (35, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -3307,7 +3335,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 34 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 35 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -3427,5 +3455,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 34) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 35) AS version_after;
 COMMIT;

@@ -10,10 +10,13 @@ use lambda_inbox_functions::inspect::{
     Explanation, FailedAttempt, MessageCall, OutboxMessageStatus, ProcessedKey,
 };
 use lambda_inbox_functions::parked::ParkedRecord;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of DLQ messages to describe after the best match.
 const OTHER_MATCHES_MAX: usize = 9;
+
+/// After this many receives, the SQL function `log_failed_attempt` records only every tenth.
+const FULLY_LOGGED_RECEIVES: i32 = 22;
 
 pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> String {
     let Explanation {
@@ -24,12 +27,9 @@ pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb:
         ..
     } = &answer.database;
     let mut events: Vec<(&str, String)> = Vec::new();
-    let repeats = failures.chunk_by(|a, b| {
-        (&a.consumer, &a.transport_message_id, &a.error)
-            == (&b.consumer, &b.transport_message_id, &b.error)
-    });
+    let repeats = group_repeats(failures).into_iter();
     events.extend(
-        repeats.map(|failures| (failures[0].failed_at.as_str(), describe_failures(failures))),
+        repeats.map(|failures| (failures[0].failed_at.as_str(), describe_failures(&failures))),
     );
     let calls = calls.iter().flatten();
     events.extend(calls.map(|call| (call.started_at.as_str(), describe_call(call))));
@@ -87,9 +87,26 @@ fn describe_key(key: &ProcessedKey) -> String {
     text
 }
 
-/// Describes consecutive failures with the same error. The newest comes first.
-fn describe_failures(failures: &[FailedAttempt]) -> String {
-    let failure = &failures[0];
+/// Groups the failures in which a consumer had the same error for the same message. Request IDs,
+/// times and other long words with a digit are ignored, but an HTTP status is not.
+fn group_repeats(failures: &[FailedAttempt]) -> Vec<Vec<&FailedAttempt>> {
+    let varies = |word: &str| {
+        let length = word.matches(char::is_alphanumeric).count();
+        length > 3 && word.contains(char::is_numeric)
+    };
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for failure in failures {
+        let words = failure.error.split_whitespace();
+        let words = Vec::from_iter(words.filter(|word| !varies(word)));
+        let key = (&failure.consumer, &failure.transport_message_id, words);
+        groups.entry(key).or_default().push(failure);
+    }
+    groups.into_values().collect()
+}
+
+/// Describes failures with the same error. The newest comes first.
+fn describe_failures(failures: &[&FailedAttempt]) -> String {
+    let failure = failures[0];
     let FailedAttempt {
         consumer,
         receive_count,
@@ -98,9 +115,13 @@ fn describe_failures(failures: &[FailedAttempt]) -> String {
     } = failure;
     let id = failure.transport_message_id.as_ref();
     let id = id.map(|id| format!(" (MessageId {id})"));
+    let at_least = match *receive_count > FULLY_LOGGED_RECEIVES {
+        true => " at least",
+        false => "",
+    };
     let times = match failures {
         [_, .., first] => format!(
-            " {} times since {}, most recently",
+            "{at_least} {} times since {}, most recently",
             failures.len(),
             format_time(&first.failed_at)
         ),

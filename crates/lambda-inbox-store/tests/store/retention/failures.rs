@@ -14,6 +14,7 @@ fn failed(id: &str, error: &str) -> FailedMessage {
         sqlstate: Some("23505".to_owned()),
         error: error.to_owned(),
         receive_count: 3,
+        group_id: None,
     }
 }
 
@@ -63,6 +64,7 @@ async fn a_batch_of_failures_is_written_as_it_is() {
         sqlstate: None,
         error: "x".repeat(5_000),
         receive_count: 1,
+        group_id: None,
     };
     let (kept, result) = world.log(&[failed("m-1", awkward), no_key], soon()).await;
     result.unwrap();
@@ -100,6 +102,20 @@ async fn behind_a_pooler_it_is_written_as_well() {
 }
 
 #[tokio::test]
+async fn after_22_receives_only_every_tenth_is_written() {
+    let mut world = World::new().await;
+    let rows = Vec::from_iter((20..=51).map(|receive_count| FailedMessage {
+        receive_count,
+        ..failed("m-1", "no")
+    }));
+    world.log(&rows, soon()).await.1.unwrap();
+    let written = world
+        .texts("SELECT receive_count::text FROM lambda_inbox.inbox_failure ORDER BY 1")
+        .await;
+    assert_eq!(written, ["20", "21", "22", "30", "40", "50"]);
+}
+
+#[tokio::test]
 async fn a_missing_table_costs_nothing_but_the_row() {
     let mut world = World::new().await;
     world.run("DROP TABLE lambda_inbox.inbox_failure").await;
@@ -130,6 +146,20 @@ async fn a_locked_table_is_waited_for_no_longer_than_asked_and_nothing_waits_on(
     assert_eq!(world.number(waiting).await, 0);
     world.run("ROLLBACK").await;
     assert_eq!(world.count("inbox_failure").await, 0);
+}
+
+/// Behind a pooler there is no statement timeout, so only the function's lock timeout applies.
+#[tokio::test]
+async fn the_server_gives_up_on_a_locked_table_by_itself() {
+    let mut world = World::new().await;
+    world
+        .run("BEGIN; LOCK TABLE lambda_inbox.inbox_failure IN ACCESS EXCLUSIVE MODE")
+        .await;
+    let rows = [failed("m-1", "no")];
+    let (kept, result) = world.log_through(Profile::Pooled, &rows, soon()).await;
+    let error = format!("{:?}", result.unwrap_err());
+    assert!(error.contains("55P03"), "{error}");
+    assert!(kept, "the connection is still good");
 }
 
 #[tokio::test]

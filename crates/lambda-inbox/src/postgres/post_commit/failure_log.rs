@@ -56,6 +56,8 @@ fn log_row(record: &Record) -> Option<FailedMessage> {
         | Outcome::Busy
         | Outcome::NotStarted => false,
     };
+    // A stream's group is left out, because it can be part of the record's data.
+    let fifo_group = record.group.as_deref().filter(|_| record.raw.is_from_sqs());
     (is_failure && verdict.detail != VerdictDetail::Outage).then(|| FailedMessage {
         key: record.entry.as_ref().map(|entry| entry.key.clone()),
         transport_message_id: record.id().map(str::to_owned),
@@ -63,6 +65,7 @@ fn log_row(record: &Record) -> Option<FailedMessage> {
         sqlstate: verdict.sqlstate.clone(),
         error: verdict.reason.as_deref().unwrap_or_default().to_owned(),
         receive_count: record.receive_count,
+        group_id: fifo_group.map(str::to_owned),
     })
 }
 

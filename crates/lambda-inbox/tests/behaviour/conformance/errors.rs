@@ -1,9 +1,11 @@
-//! The cases of `errors/actions.json`. The server raises each error once, and we watch what the inbox does then.
+//! The cases of `errors/`. For an action, the server raises the error once, and we watch what the inbox does then.
 
 use super::{FOLDER, load};
 use crate::streams::parking::sql;
 use crate::support::{MINUTE, World, one, store_effect};
-use lambda_inbox::Outcome;
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{HandlerError, Message, Outcome};
+use lambda_inbox_testkit::event::{Record, event};
 use serde::Deserialize;
 use std::path::Path;
 
@@ -66,5 +68,34 @@ async fn action_after(world: &World, case: &Case) -> String {
         (Ok(_), [Outcome::Busy], 1) => "busy".into(),
         (Ok(_), [Outcome::Failed], 1) => "fail".into(),
         other => format!("{other:?}"),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Redaction {
+    name: String,
+    error: String,
+    logged: String,
+}
+
+#[tokio::test]
+async fn an_error_is_reported_and_stored_without_logins_and_queries() {
+    async fn fail(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
+        Err(message.body.as_str().into())
+    }
+    let world = World::new().await;
+    let inbox = world.inbox().failure_log(true);
+    let service = inbox.build().unwrap().text_handler(fail);
+    let cases: Vec<Redaction> = load(&Path::new(FOLDER).join("errors/redaction.json"));
+    assert!(!cases.is_empty());
+    for case in cases {
+        let event = event([Record::new(case.error)]);
+        world.deliver(&service, MINUTE, event).await.unwrap();
+        let reported = world.reports().remove(0).reason;
+        assert_eq!(reported.as_ref(), Some(&case.logged), "{}", case.name);
+        let query = sqlx::query_scalar("DELETE FROM lambda_inbox.inbox_failure RETURNING error");
+        let stored: Vec<String> = query.fetch_all(&mut world.admin().await).await.unwrap();
+        assert_eq!(stored, [case.logged], "{}", case.name);
     }
 }

@@ -132,6 +132,20 @@ async fn a_bulk_handlers_failures_are_written_one_by_one() {
 }
 
 #[tokio::test]
+async fn only_a_fifo_message_is_written_with_its_group() {
+    let world = World::new().await;
+    let inbox = world.inbox().failure_log(true);
+    let service = inbox.build().unwrap().text_handler(obedient);
+    for (queue, group) in [("orders.fifo", "ordered"), ("orders", "fair")] {
+        let event = event([Record::new("fails").group(group).queue(queue)]);
+        world.deliver(&service, MINUTE, event).await.unwrap();
+    }
+    let query = sqlx::query_scalar("SELECT group_id FROM lambda_inbox.inbox_failure ORDER BY 1");
+    let groups: Vec<Option<String>> = query.fetch_all(&mut world.admin().await).await.unwrap();
+    assert_eq!(groups, [Some("ordered".to_owned()), None]);
+}
+
+#[tokio::test]
 async fn it_is_off_unless_it_is_asked_for() {
     let world = World::new().await;
     let service = world.inbox().build().unwrap().text_handler(obedient);
@@ -207,7 +221,7 @@ async fn a_connection_that_is_lost_under_the_log_changes_no_outcome() {
     let proxy = Proxy::start(options.get_host(), options.get_port())
         .await
         .unwrap();
-    let cut = proxy.cut_before(b"log_failure");
+    let cut = proxy.cut_before(b"log_failed_attempt(");
     let [with, without] =
         with_and_without(&world, |on| world.inbox_behind(&proxy).failure_log(on)).await;
     assert!(cut.fired());

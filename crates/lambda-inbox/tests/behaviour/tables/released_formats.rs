@@ -25,6 +25,7 @@ const VERSION_28: &str = include_str!("../../formats/28.sql");
 const VERSION_32: &str = include_str!("../../formats/32.sql");
 const VERSION_33: &str = include_str!("../../formats/33.sql");
 const VERSION_34: &str = include_str!("../../formats/34.sql");
+const VERSION_35: &str = include_str!("../../formats/35.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 9] = [
     "inbox",
@@ -109,6 +110,11 @@ async fn a_database_of_version_34_opens_whole() {
 }
 
 #[tokio::test]
+async fn a_database_of_version_35_opens_whole() {
+    opens_whole(VERSION_35, &TABLES).await;
+}
+
+#[tokio::test]
 async fn each_record_that_version_10_has_kept_runs_once() {
     each_record_runs_once(&World::on(restore(VERSION_10).await).await, &[]).await;
 }
@@ -156,6 +162,11 @@ async fn each_record_that_version_32_has_kept_runs_once_and_in_order() {
 #[tokio::test]
 async fn each_record_that_version_34_has_kept_runs_once_and_in_order() {
     each_record_runs_once_and_in_order(VERSION_34).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_35_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_35).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -216,6 +227,11 @@ async fn what_version_32_has_published_is_sent_in_order_and_keeps_its_ids() {
 #[tokio::test]
 async fn what_version_34_has_published_is_sent_in_order_and_keeps_its_ids() {
     published_messages_keep_their_order_and_ids(VERSION_34).await;
+}
+
+#[tokio::test]
+async fn what_version_35_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_35).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
@@ -280,6 +296,11 @@ async fn the_results_of_version_34_are_replayed_and_its_unknown_calls_are_not_re
     results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_34).await;
 }
 
+#[tokio::test]
+async fn the_results_of_version_35_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_35).await;
+}
+
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
     async fn replay(order: &Message<Value>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         let id = order.body["id"].as_str().unwrap();
@@ -332,6 +353,11 @@ async fn the_long_results_of_version_32_are_replayed() {
 #[tokio::test]
 async fn the_long_results_of_version_34_are_replayed() {
     long_results_are_replayed(VERSION_34).await;
+}
+
+#[tokio::test]
+async fn the_long_results_of_version_35_are_replayed() {
+    long_results_are_replayed(VERSION_35).await;
 }
 
 async fn long_results_are_replayed(dump: &str) {

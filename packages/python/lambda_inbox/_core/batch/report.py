@@ -9,7 +9,7 @@ import traceback
 from itertools import groupby
 from typing import Any
 
-from ..ground.errors import first_line, real_error
+from ..ground.errors import first_line, real_error, redact_urls
 from ..ground.log import Log, is_written
 from ..outcome.outcomes import Judged, Verdict, metrics_of
 from ..outcome.verdict import PROCESSED, judge_batch
@@ -104,7 +104,7 @@ def _frames(error: BaseException) -> str:
     frames = traceback.walk_tb(real_error(error).__traceback__)
     by_package = groupby(frames, lambda it: str(it[0].f_globals.get("__name__")).partition(".")[0])
     shown = [frame for _, within in by_package for frame in list(within)[-FRAMES_PER_PACKAGE:]]
-    return "".join(traceback.StackSummary.extract(shown[-FRAMES_MAX:]).format())
+    return redact_urls("".join(traceback.StackSummary.extract(shown[-FRAMES_MAX:]).format()))
 
 
 def _count(consumer: str, outcomes: list[str]) -> None:

@@ -16,6 +16,12 @@ QUOTES_INPUT = re.compile(
     r"|time data(?= ['\"])) .*"
 )
 
+# Matches after `://`. A password may contain an unescaped `/` or `?`, so a colon without a port extends the login to the next `@`.
+URL_LOGIN = r"^(?:[^\s/?:]*:(?![0-9]+[/?])[^\s@]*(?=@))?[^\s/?]*@"
+
+# From the first parameter to the end of the word, without closing punctuation.
+URL_QUERY = r"""([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z0-9]))\S*[^\s.,:;'")\]}>]"""
+
 
 class BoundaryViolation(Exception):
     """The handler has broken its transaction. That is a bug in it, and the text names the fix."""
@@ -125,7 +131,14 @@ def first_line(error: BaseException) -> str:
     is_bad_search_query = state == "42601" and ': "' in text
     text = re.sub("""[:"'].*""", "...", text) if (quotes and not is_refusal) or is_bad_search_query else text
     text = QUOTES_INPUT.sub(r"\1 ...", text)
-    return f"{type(error).__name__}: {text}"
+    return f"{type(error).__name__}: {redact_urls(text)}"
+
+
+def redact_urls(text: str) -> str:
+    """Replaces the login and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password or
+    API key. tests/conformance/errors has the rule."""
+    start, *urls = text.split("://")
+    return re.sub(URL_QUERY, r"\1...", "://".join([start, *(re.sub(URL_LOGIN, "...@", url) for url in urls)]))
 
 
 def printable(id: object) -> str:

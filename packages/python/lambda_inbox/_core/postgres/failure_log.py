@@ -37,4 +37,6 @@ def _log_failure_sql(consumer: str, message: Message, verdict: Verdict) -> str:
     ids = map(utf8, [key.source if key else None, key.id if key else None, str(message.record["messageId"])])
     values = [_literal(consumer), *ids, _literal(verdict.outcome), _literal(state) if state else "NULL"]
     values += [utf8((verdict.reason or "").replace("\0", "")[:2000]), receives if re.fullmatch("[0-9]{1,9}", receives) else "1"]
-    return f"CAST({_schema()}.log_failure({', '.join(values)}) AS text)"
+    # A stream's group is left out, because it can be part of the record's data.
+    values.append(utf8(None if message.item else message.group))
+    return f"CAST({_schema()}.log_failed_attempt({', '.join(values)}) AS text)"

@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 34
+SCHEMA_VERSION_MIN = 35
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "accept_call(uuid, text)"
+NEWEST_FUNCTION = "log_failed_attempt"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
@@ -20,4 +20,4 @@ OUTDATED = (
 def is_outdated_sql() -> str:
     """An SQL condition that is true if the schema is too old. It looks for a function instead of reading the table `migration`, because
     a consumer's role cannot read that table, and a logical subscriber has its rows without the functions."""
-    return f"to_regprocedure({_literal(f'{_schema()}.{NEWEST_FUNCTION}')}) IS NULL"
+    return f"to_regproc({_literal(f'{_schema()}.{NEWEST_FUNCTION}')}) IS NULL"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Literal
 
+from ..ground.errors import redact_urls
 from ..key.fingerprint import fingerprint_of_bytes
 from ..key.key import Found, Key, Subject, by_message_id, id_of, key_of, system_attribute
 from ..key.probe import id_of_probe
@@ -145,5 +146,5 @@ def _message(record: Record, reading: Reading, item: Item | None = None) -> Mess
         elif not message.needs_no_hash:
             message.fingerprint = fingerprint(subject, message.found, reading)
     except (ValueError, Permanent) as error:
-        message.state.note_defect(with_advice(str(error), subject.record))
+        message.state.note_defect(with_advice(redact_urls(str(error)), subject.record))
     return message
