@@ -15,6 +15,7 @@ use lambda_inbox_connect::sqlstate;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The maximum number of calls to read for each message ID.
@@ -145,6 +146,7 @@ pub async fn explain(
         explanation.keys = found.rows;
         explanation.keys_searched_back_to = found.searched_back_to;
     }
+    inspector.add_other_copies(&mut explanation, &ids).await?;
     explanation.calls = inspector.find_calls(&explanation).await?;
     inspector.flush_if_needed(&explanation.keys).await?;
     Ok(explanation)
@@ -181,6 +183,33 @@ pub(super) fn outbox_columns() -> String {
 }
 
 impl Inspector<'_> {
+    /// Adds the failures of the message's other copies, such as redriven ones. They have another
+    /// MessageId, so only a key that was found since the search for `searched` leads to them.
+    async fn add_other_copies(
+        &mut self,
+        found: &mut Explanation,
+        searched: &[String],
+    ) -> sqlx::Result<()> {
+        let key_of = |row: &FailedAttempt| row.source.clone().zip(row.message_id.clone());
+        let keys = found.keys.iter();
+        let keys = keys.map(|key| (key.source.clone(), key.message_id.clone()));
+        let keys = keys.chain(found.failures.iter().filter_map(key_of));
+        let keys = BTreeSet::from_iter(keys.filter(|(_, id)| !searched.contains(id)));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let ids = Vec::from_iter(keys.iter().map(|(_, id)| id.clone()));
+        let mut more = self.search_failures(&ids).await?;
+        more.rows.retain(|row| {
+            key_of(row).is_some_and(|key| keys.contains(&key)) && !found.failures.contains(row)
+        });
+        found.failures.extend(more.rows);
+        found.failures.sort_by(|a, b| b.failed_at.cmp(&a.failed_at));
+        let reached = found.failures_searched_back_to.take();
+        found.failures_searched_back_to = reached.max(more.searched_back_to);
+        Ok(())
+    }
+
     /// Returns the calls of the requested id in any scope, and those of the keys that were found.
     async fn find_calls(&mut self, found: &Explanation) -> sqlx::Result<Option<Vec<MessageCall>>> {
         let keys = found.keys.iter();

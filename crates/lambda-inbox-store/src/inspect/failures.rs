@@ -34,6 +34,9 @@ pub struct FailedMessages {
     pub sqlstate: Option<String>,
     /// The error message of the last attempt.
     pub error: String,
+    /// Whether the message has since been processed. Only the keyed table is checked.
+    #[serde(default)]
+    pub is_processed: bool,
 }
 
 /// The result of [`failures`].
@@ -62,6 +65,7 @@ pub async fn failures(
     timeout: Duration,
 ) -> sqlx::Result<Failures> {
     let table = schema.table("inbox_failure");
+    let inbox = schema.table("inbox");
     let sql = format!(
         "SELECT {} AS now, '[]'::json AS messages, false AS has_more, {} AS is_failure_log_used",
         format_utc_sql("now()"),
@@ -75,11 +79,12 @@ pub async fn failures(
         None => "ORDER BY failed_at DESC",
     };
     // Attempts are grouped by key, or by MessageId if there is no key. A row with neither forms its
-    // own group.
+    // own group. The key of a mismatch belongs to another message.
     let sql = format!(
         "SELECT consumer, source, message_id, transport_message_id, tries, {} AS first_at, {} AS last_at, outcome, \
-           sqlstate, error \
-         FROM (\
+           sqlstate, error, outcome <> 'mismatch' AND (SELECT true FROM {inbox} AS i \
+             WHERE i.message_id = f.message_id AND i.source = f.source AND i.consumer = f.consumer) IS NOT NULL AS is_processed \
+         FROM (SELECT * FROM (\
            SELECT DISTINCT ON (consumer, source, name) *, count(*) OVER same AS tries, \
              min(failed_at) OVER same AS first_at \
            FROM (SELECT *, coalesce(message_id, transport_message_id, id::text) AS name FROM {table} \
@@ -87,7 +92,7 @@ pub async fn failures(
            WHERE ?2 IS NULL OR failed_at >= now() - make_interval(secs => ?2::int8) \
            WINDOW same AS (PARTITION BY consumer, source, name) \
            ORDER BY consumer, source, name, failed_at DESC) AS message \
-         ORDER BY failed_at DESC LIMIT ?3::int8",
+         ORDER BY failed_at DESC LIMIT ?3::int8) AS f ORDER BY failed_at DESC",
         format_utc_sql("first_at"),
         format_utc_sql("failed_at"),
     );
@@ -112,6 +117,9 @@ pub struct LastFailure {
     pub source: Option<String>,
     /// The key's id.
     pub message_id: Option<String>,
+    /// The outcome of the last attempt.
+    #[serde(default)]
+    pub outcome: String,
     /// The first 500 characters of the error message.
     pub error: String,
     /// When the message first failed with this error.
@@ -129,16 +137,19 @@ pub async fn last_failures(
     message_ids: &[String],
     timeout: Duration,
 ) -> sqlx::Result<Vec<LastFailure>> {
-    // The subquery hides the number of ids from the planner, which might otherwise scan the table.
+    // ANY uses the index, and its subquery hides the number of ids from the planner, which might
+    // otherwise scan the table. But if the index is missing, ANY compares each row with every id, so
+    // a hashed IN rejects the other rows first. IS TRUE keeps the planner from making that a join.
     let sql = format!(
-        "SELECT transport_message_id, source, message_id, error, {} AS first_at, {} AS last_at, (\
+        "SELECT transport_message_id, source, message_id, outcome, error, {} AS first_at, {} AS last_at, (\
            SELECT ARRAY(SELECT get_byte(fingerprint, n) FROM generate_series(0, length(fingerprint) - 1) AS n) \
            FROM {} AS i WHERE i.message_id = f.message_id AND i.source = f.source AND i.consumer = f.consumer) AS fingerprint \
          FROM (\
-           SELECT DISTINCT ON (transport_message_id) transport_message_id, consumer, source, message_id, \
+           SELECT DISTINCT ON (transport_message_id) transport_message_id, consumer, source, message_id, outcome, \
              left(error, 500) AS error, min(failed_at) AS first_at, max(failed_at) AS last_at \
-           FROM {} WHERE transport_message_id = ANY (ARRAY(SELECT unnest(?1::text[]))) \
-           GROUP BY 1, 2, 3, 4, 5 ORDER BY transport_message_id, last_at DESC) AS f",
+           FROM {} WHERE (transport_message_id IN (SELECT unnest(?1::text[]))) IS TRUE \
+             AND transport_message_id = ANY (ARRAY(SELECT unnest(?1::text[]))) \
+           GROUP BY 1, 2, 3, 4, 5, 6 ORDER BY transport_message_id, last_at DESC) AS f",
         format_utc_sql("first_at"),
         format_utc_sql("last_at"),
         schema.table("inbox"),

@@ -4,7 +4,7 @@ use super::by_id::ProcessedKey;
 use super::explain::{OutboxMessageStatus, key_row_sql, outbox_columns};
 use super::status::COUNT_MAX;
 use super::{Inspector, format_utc_sql, query_one};
-use crate::outbox::{Unsent, unsent_with_limits};
+use crate::outbox::{Unsent, oldest_unsent_sql, unsent_with_limits};
 use crate::schema::{Layout, Schema};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -39,6 +39,9 @@ pub struct Waiting {
     pub destinations: Vec<Destination>,
     /// Up to 100 unsent messages that have failed. Their `behind` count is capped at 1,000.
     pub unsent: Vec<Unsent>,
+    /// The oldest 100 waiting messages that have no error, usually because nothing has tried to
+    /// send them.
+    pub untried: Vec<OutboxMessageStatus>,
 }
 
 /// Returns the outbox's backlog. `timeout` applies to each statement.
@@ -54,12 +57,14 @@ pub async fn waiting(
          FROM (SELECT * FROM {outbox} WHERE done_at IS NULL ORDER BY due_at LIMIT {COUNT_MAX} + 1) AS rows GROUP BY 1",
         format_utc_sql("min(published_at)"),
     );
-    let mut destinations: Vec<Destination> = Inspector::new(connection, schema, timeout)
-        .fetch_all_rows(sql)
-        .await?;
+    let mut inspector = Inspector::new(connection, schema, timeout);
+    let mut destinations: Vec<Destination> = inspector.fetch_all_rows(sql).await?;
     destinations.sort_by(|a, b| a.destination.cmp(&b.destination));
+    let untried = oldest_unsent_sql(&outbox, "waiting", "false", LISTED_MAX);
+    let untried = format!("SELECT {} FROM {untried}", outbox_columns());
     Ok(Waiting {
         destinations,
+        untried: inspector.fetch_all_rows(untried).await?,
         unsent: unsent_with_limits(
             connection,
             schema,

@@ -14,7 +14,7 @@ pub use message::{Attribute, DueMessage};
 pub use note::{SendResult, note};
 pub use publish::{publish, publish_again, publish_lasting};
 pub use waiting::{Backlog, Found, Unsent, backlog, find_unsent, unsent};
-pub(crate) use waiting::{oldest_published_at_sql, unsent_with_limits};
+pub(crate) use waiting::{oldest_published_at_sql, oldest_unsent_sql, unsent_with_limits};
 
 /// Planner settings that make a query read the index that matches its ORDER BY.
 ///

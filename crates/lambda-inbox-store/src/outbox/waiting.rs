@@ -71,7 +71,12 @@ pub(crate) fn oldest_published_at_sql(outbox: &str) -> String {
 /// `statuses` is a comma-separated list of statuses. `has_failed_values` is `true` for rows with an
 /// error, `false` for rows without one, or `true, false` for both. `limit` applies to each
 /// combination separately.
-fn oldest_unsent_sql(outbox: &str, statuses: &str, has_failed_values: &str, limit: i64) -> String {
+pub(crate) fn oldest_unsent_sql(
+    outbox: &str,
+    statuses: &str,
+    has_failed_values: &str,
+    limit: i64,
+) -> String {
     format!(
         "unnest('{{{statuses}}}'::text[]) AS wanted, unnest(ARRAY[{has_failed_values}]) AS has_failed, LATERAL (\
            SELECT * FROM {outbox} WHERE done_at IS NULL AND status = wanted AND (error IS NOT NULL) = has_failed \

@@ -39,7 +39,8 @@ pub(crate) async fn about_one_message(tables: &mut Tables) {
     tables
         .measure(
             "explain a recent delivery",
-            &[log, ("inbox", hour)],
+            // The log is searched for the MessageId, and again for the key.
+            &[("inbox_failure", 4 * rows), ("inbox", hour)],
             async |connection| {
                 let found = explain(connection, schema, "delivery-7", None, LIMIT).await;
                 assert_eq!(found.unwrap().keys.len(), 1);

@@ -147,3 +147,25 @@ async fn a_message_id_finds_the_calls_of_its_own_key_only() {
         assert_eq!(ids, expected, "{id}");
     }
 }
+
+#[tokio::test]
+async fn any_message_id_of_a_redriven_message_leads_to_all_of_its_attempts() {
+    let mut world = World::new().await;
+    world.failure("payments", "o-1", "m-1", "3 hours").await;
+    world.failure("payments", "o-1", "m-2", "2 hours").await;
+    // The same id in another scope is another message.
+    world.failure("payments", "o-1", "m-9", "1 hour").await;
+    world
+        .run("UPDATE lambda_inbox.inbox_failure SET source = 'refund' WHERE transport_message_id = 'm-9'")
+        .await;
+    for id in ["m-1", "m-2", "m-3"] {
+        if id == "m-3" {
+            world
+                .key("payments", "order/o-1", Some(id), "1 minute")
+                .await;
+        }
+        let found = ask(&mut world, id).await;
+        let errors = Vec::from_iter(found.failures.iter().map(|row| row.error.as_str()));
+        assert_eq!(errors, ["no, 2 hours", "no, 3 hours"], "{id}");
+    }
+}

@@ -1,7 +1,7 @@
 //! What the failure log says.
 
 use super::support::{LIMIT, World};
-use lambda_inbox_store::inspect::{Failures, failures};
+use lambda_inbox_store::inspect::{Failures, failures, last_failures};
 use std::time::Duration;
 
 async fn ask(
@@ -69,4 +69,49 @@ async fn records_without_a_key_are_not_taken_for_one_message() {
         .collect();
     tries.sort_unstable();
     assert_eq!(tries, [1, 1, 1, 2]);
+}
+
+#[tokio::test]
+async fn a_message_is_processed_if_its_own_consumer_has_its_key_and_did_not_refuse_it() {
+    let mut world = World::new().await;
+    for (key, consumer, ago) in [
+        ("o-1", "payments", "1 hour"),
+        ("o-2", "mails", "2 hours"),
+        ("o-3", "payments", "3 hours"),
+    ] {
+        world.failure("payments", key, key, ago).await;
+        let key = format!("order/{key}");
+        world.key(consumer, &key, None, "1 minute").await;
+    }
+    world
+        .run("UPDATE lambda_inbox.inbox_failure SET outcome = 'mismatch' WHERE message_id = 'o-3'")
+        .await;
+    let found = ask(&mut world, None, None, 10).await.messages;
+    let processed = Vec::from_iter(found.iter().map(|row| row.is_processed));
+    assert_eq!(processed, [true, false, false]);
+}
+
+#[tokio::test]
+async fn without_its_index_the_log_is_not_compared_with_each_message_id() {
+    let mut world = World::new().await;
+    // The query's `=` resolves to this operator, which counts the comparisons.
+    world
+        .run(
+            "DROP INDEX lambda_inbox.inbox_failure_transport_message_id_idx; \
+             INSERT INTO lambda_inbox.inbox_failure (consumer, transport_message_id, outcome, error, receive_count) \
+               SELECT 'payments', 'm-' || n, 'failed', 'no', 1 FROM generate_series(1, 2000) AS n; \
+             CREATE SEQUENCE public.comparisons; \
+             CREATE FUNCTION public.is_equal(text, text) RETURNS boolean STABLE STRICT LANGUAGE plpgsql COST 1 \
+               AS 'BEGIN PERFORM nextval(''public.comparisons''); RETURN texteq($1, $2); END'; \
+             CREATE OPERATOR public.= (LEFTARG = text, RIGHTARG = text, FUNCTION = public.is_equal, HASHES); \
+             CREATE OPERATOR CLASS public.counted FOR TYPE text USING hash AS OPERATOR 1 public.=, FUNCTION 1 hashtext(text); \
+             SET search_path = public, pg_catalog",
+        )
+        .await;
+    let ids = Vec::from_iter((1..=50).map(|number| format!("m-{number}")));
+    let found = last_failures(&mut world.connection, &world.schema, &ids, LIMIT).await;
+    assert_eq!(found.unwrap().len(), 50);
+    let count = sqlx::query_scalar("SELECT nextval('public.comparisons')");
+    let count: i64 = count.fetch_one(&mut world.connection).await.unwrap();
+    assert!((50..4_000).contains(&count), "{count}");
 }
