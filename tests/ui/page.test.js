@@ -5,10 +5,11 @@
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const { createServer } = require('node:http');
+const net = require('node:net');
 const { userInfo } = require('node:os');
 const { after, afterEach, before, test } = require('node:test');
 const { chromium } = require('playwright-core');
-const { SCRIPT, Shop, until } = require('./shop.js');
+const { ARN, SCRIPT, Shop, sqs, until } = require('./shop.js');
 
 let shop, browser, full;
 /** What the open pages have thrown, and what they have fetched. */
@@ -61,7 +62,7 @@ test('Now has the counts of the database, of SQS and of CloudWatch, and updates 
   await page.getByRole('img', { name: 'Failed attempts: 6 since' }).waitFor();
   await page.getByRole('img', { name: 'Waiting in the queue: at most 520' }).waitFor();
   await page.getByRole('img', { name: 'Age of the oldest: at most 3 minutes' }).waitFor();
-  for (const text of ['3 DLQ messages', '1 parked', 'Not shown: duplicates', 'What the doctor says']) await sees(page, text);
+  for (const text of ['orders-dead has 3 messages in total', '1 parked', 'Not shown: duplicates', /What the doctor said on .*\d:\d\d/]) await sees(page, text);
   await sees(page.locator('summary'), /warning|error/);
   await picture(page, 'ui-now');
   await page.getByText('The numbers').click();
@@ -128,7 +129,7 @@ test('a script in a key, an error or a body stays text, and no body is fetched b
   await sees(page, 'Processed by orders');
   await page.getByRole('link', { name: 'Failures and DLQ messages' }).click();
   await page.getByRole('heading', { name: `1 message of orders: the price list has no item ${SCRIPT}` }).waitFor();
-  await page.getByRole('heading', { name: '2 messages of orders: the price list has no item …' }).waitFor();
+  await page.getByRole('heading', { name: '2 messages of orders: the price list has no item {A-107|A-108}' }).waitFor();
   const letters = page.locator('.card', { has: page.getByRole('heading', { name: `1 message: the price list has no item ${SCRIPT}` }) });
   await letters.getByText('Which ones').click();
   assert.doesNotMatch((await Promise.all(answers)).join(), /secret-4242/);
@@ -256,4 +257,146 @@ test('a key is forgotten after a warning, and a parked record runs again', async
   await sees(await open(`${full.url}#/failures`), 'its group waits behind it');
   await shop.sql("UPDATE lambda_inbox.inbox_parked SET status = 'failing', last_failed_at = now() - interval '3 days'");
   await sees(await open(`${full.url}#/message/0:4:1`), 'has not arrived for over an hour');
+});
+
+/** Creates a queue, and lets SQS move one message for each body to the DLQ. Returns their MessageIds. */
+async function failingQueue(name, dlq, bodies) {
+  await sqs('CreateQueue', { QueueName: dlq });
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `${ARN}:${dlq}`, maxReceiveCount: 1 });
+  const { QueueUrl } = await sqs('CreateQueue', { QueueName: name, Attributes: { RedrivePolicy } });
+  const ids = [];
+  for (const MessageBody of bodies) ids.push((await sqs('SendMessage', { QueueUrl, MessageBody })).MessageId);
+  await until('they are in the DLQ', async () => {
+    await sqs('ReceiveMessage', { QueueUrl, MaxNumberOfMessages: 10, VisibilityTimeout: 0 });
+    return (await shop.count(QueueUrl)) === 0;
+  });
+  return ids;
+}
+
+const logFailure = (consumer, key, messageId, error, minutesAgo = 0) =>
+  shop.sql(
+    `INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, error, receive_count, failed_at)
+     VALUES ($1, $2, $3, $4, 'failed', $5, 1, now() - $6 * interval '1 minute')`,
+    [consumer, key && 'shop', key, messageId, error, minutesAgo],
+  );
+
+/** Starts a proxy for the emulator that refuses every send. Returns the variables that select it. */
+async function refusingSqs(t) {
+  const proxy = createServer(async (request, response) => {
+    const { authorization, 'content-type': type, 'x-amz-target': target } = request.headers;
+    const body = Buffer.concat(await request.toArray());
+    if (target === 'AmazonSQS.SendMessageBatch') return response.writeHead(400).end('{"__type": "AccessDenied", "message": "not today"}');
+    const headers = { authorization, 'content-type': type, 'x-amz-target': target };
+    response.end(await (await fetch(process.env.AWS_ENDPOINT_URL, { method: 'POST', headers, body })).text());
+  }).listen(0, '127.0.0.1');
+  t.after(() => proxy.close().closeAllConnections());
+  await once(proxy, 'listening');
+  return { AWS_ENDPOINT_URL_SQS: `http://127.0.0.1:${proxy.address().port}` };
+}
+
+test('a redrive that SQS refuses is headed as failed, with the error first and no MessageIds', async (t) => {
+  await failingQueue('refunds', 'refunds-dead', ['a', 'b']);
+  const variables = await refusingSqs(t);
+  const page = await open(`${(await shop.uiWith(variables, '--queue', 'refunds=refunds')).url}#/failures`);
+  await click(page, 'Send 2 back…');
+  await click(page, 'Send 2 messages back');
+  await page.getByRole('heading', { name: 'Failed', exact: true }).waitFor();
+  const text = await page.getByRole('dialog').innerText();
+  assert.match(text, /^Failed\s+.Error: AccessDenied.*not today.*0 messages sent back/s);
+  assert.doesNotMatch(text, /MessageIds/);
+});
+
+test('consumers that share a DLQ have their own counts, the ones in trouble come first, and an empty DLQ is not read', async () => {
+  await failingQueue('calm', 'calm-dead', []);
+  await failingQueue('mails', 'shared-dead', Array(4).fill('mails'));
+  await failingQueue('texts', 'shared-dead', ['texts']);
+  await logFailure('texts', 'text-1', 'm-1', 'no signal');
+  const { url } = await shop.ui(...['calm', 'mails', 'texts'].flatMap((name) => ['--queue', `${name}=${name}`]));
+  requests.length = 0;
+  const page = await open(`${url}#/failures`);
+  await isLoaded(page);
+  assert.match(await page.locator('main').innerText(), /mails has 4 DLQ messages.*texts has 1 DLQ message .*calm has no DLQ messages/s);
+  const scans = requests.flatMap((it) => it.postDataJSON()?.ask?.letters?.consumer ?? []);
+  assert.deepEqual(scans.sort(), ['mails', 'texts']);
+
+  await page.getByRole('link', { name: 'Now' }).click();
+  await until('both queues are counted', async () => (await page.getByText('shared-dead has 5 messages in total').count()) === 2);
+  const names = (await page.locator('.card h2').allInnerTexts()).filter((name) => name !== 'orders');
+  assert.deepEqual(names, ['texts', 'mails', 'calm']);
+});
+
+test('both copies of a message are under their reason and in its story', async () => {
+  const ids = await failingQueue('returns', 'returns-dead', ['return-1 once', 'return-1 again']);
+  for (const id of ids) await logFailure('returns', 'return-1', id, 'the label is unreadable');
+  const page = await open(`${(await shop.ui('--queue', 'returns=returns', '--show-body')).url}#/failures`);
+  await page.getByRole('heading', { name: '2 messages: the label is unreadable' }).waitFor();
+  await search(page, ids[0]);
+  await sees(page, '2 attempts failed');
+  const card = page.locator('.card', { hasText: '2 copies are in the DLQ of returns' });
+  for (const id of ids) await click(card.locator('.row', { hasText: id }), 'Show body');
+  for (const body of ['return-1 once', 'return-1 again']) await sees(card, body);
+});
+
+test('reasons are grouped as in the dry run, without processed messages, and a redriven message without a key counts once', async () => {
+  for (const fruit of ['apple', 'pear', 'plum', 'fig']) await logFailure('fruit', fruit, fruit, `we sell no ${fruit} here`);
+  await shop.sql("INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) VALUES ('fruit', 'shop', 'fig', '')");
+  for (const minutes of [30, 20, 10]) await logFailure('fruit', null, `copy-${minutes}`, 'the body has no id', minutes);
+  for (const id of ['first', 'second']) for (const minutes of [9, 8]) await logFailure('fruit', null, id, 'not JSON', minutes);
+  const page = await open(`${full.url}#/failures`);
+  await isLoaded(page);
+  assert.deepEqual((await page.getByRole('heading', { name: 'of fruit' }).allInnerTexts()).sort(), [
+    '▲1 message or more of fruit: the body has no id',
+    '▲2 messages of fruit: not JSON',
+    '▲3 messages of fruit: we sell no {apple|pear|plum} here',
+  ]);
+  await sees(page, 'failed earlier, but succeeded later');
+});
+
+test('outbox messages that nothing has tried to send are listed with advice, and get no tick', async () => {
+  await shop.sql('DELETE FROM lambda_inbox.outbox');
+  const [{ id }] = await shop.sql(`INSERT INTO lambda_inbox.outbox (id, destination, body, attributes, delay_seconds)
+    VALUES (gen_random_uuid(), '${ARN}:letters', '', '{}', 0) RETURNING id`);
+  const page = await open(`${full.url}#/outbox`);
+  await page.getByText('Their IDs').click();
+  await page.getByRole('link', { name: id }).waitFor();
+  await sees(page, 'run inboxctl relay');
+  assert.equal(await page.locator('main .good').count(), 0);
+});
+
+test('Now says when it has paused or the database hangs, and recovers, and the DLQ says when the database is down', async (t) => {
+  const url = new URL(shop.env.DATABASE_URL);
+  const server = { host: url.hostname, port: url.port };
+  let hangs = false;
+  const sockets = [];
+  const proxy = net.createServer((client) => {
+    const database = net.connect(server);
+    for (const socket of [client, database]) sockets.push(socket.on('error', () => {}));
+    // Each command's session begins with this setting, after its login.
+    let isStuck = false;
+    client.on('data', (bytes) => (isStuck ||= hangs && bytes.includes('SET default_transaction_isolation')) || database.write(bytes));
+    client.on('close', () => database.destroy());
+    database.pipe(client);
+  }).listen(0, '127.0.0.1');
+  const stop = () => (proxy.close(), sockets.forEach((socket) => socket.destroy()));
+  t.after(stop);
+  await once(proxy, 'listening');
+  url.host = `127.0.0.1:${proxy.address().port}`;
+  url.searchParams.set('sslmode', 'disable');
+  const page = await open((await shop.uiWith({ DATABASE_URL: url.href }, '--queue', 'orders=orders')).url);
+  await sees(page, 'What the doctor said');
+
+  await page.getByRole('heading', { name: 'Now' }).selectText();
+  await sees(page, 'updates are paused');
+  hangs = true;
+  await page.evaluate(() => window.getSelection().removeAllRanges());
+  await sees(page, 'a request is still waiting');
+  hangs = false;
+  await logFailure('newcomer', 'n-1', 'n-1', 'no');
+  await page.getByRole('heading', { name: 'newcomer' }).waitFor();
+  await page.getByText('may be out of date').first().waitFor({ state: 'hidden' });
+
+  stop();
+  await page.getByRole('link', { name: 'Failures and DLQ messages' }).click();
+  await page.getByRole('heading', { name: 'the reason could not be read' }).waitFor();
+  await sees(page, 'Their reasons could not be read: this machine cannot reach the database');
 });

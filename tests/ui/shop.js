@@ -118,8 +118,13 @@ class Shop {
   }
 
   /** Starts `inboxctl ui`. Returns its address, and the lines of its log. */
-  async ui(...options) {
-    const child = spawn(`${PROGRAMS}/inboxctl`, ['ui', '--no-open', '--json', '--port', '0', ...options], { env: this.env });
+  ui(...options) {
+    return this.uiWith({}, ...options);
+  }
+
+  /** The same with other environment variables. */
+  async uiWith(variables, ...options) {
+    const child = spawn(`${PROGRAMS}/inboxctl`, ['ui', '--no-open', '--json', '--port', '0', ...options], { env: { ...this.env, ...variables } });
     this.processes.push(child);
     const log = [];
     createInterface(child.stderr).on('line', (line) => log.push(line));
@@ -135,4 +140,4 @@ class Shop {
   }
 }
 
-module.exports = { SCRIPT, Shop, until };
+module.exports = { ARN, SCRIPT, Shop, sqs, until };

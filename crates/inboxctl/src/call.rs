@@ -16,10 +16,10 @@ use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::LogType;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
-use lambda_inbox_connect::aws;
-use lambda_inbox_connect::table;
+use lambda_inbox_connect::{ConnectError, aws, table};
 use lambda_inbox_functions::{
-    self as functions, calls, examine, inspect, overview, parked, redrive,
+    self as functions, FunctionError, NoConnection, calls, examine, inspect, overview, parked,
+    redrive,
 };
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Serialize;
@@ -236,11 +236,31 @@ async fn run_locally(function: FunctionKind, input: Value) -> Result<Value, Erro
     context.deadline = deadline.as_millis().try_into()?;
     let event = LambdaEvent::new(input, context);
     let response = match function {
-        FunctionKind::Operate(_) => serde_json::to_value(functions::operate(event).await?),
+        FunctionKind::Operate(_) => serde_json::to_value(
+            functions::operate(event)
+                .await
+                .map_err(describe_local_failure)?,
+        ),
         FunctionKind::Migrate => Ok(functions::migrate(event).await?),
         FunctionKind::Prune => serde_json::to_value(functions::prune(event).await?),
     };
     Ok(response?)
+}
+
+/// Replaces the advice about a function's network, which does not apply to this process.
+fn describe_local_failure(error: FunctionError) -> Error {
+    let FunctionError::Connect(NoConnection::Connect(cause)) = &error else {
+        return error.into();
+    };
+    let reason = if let ConnectError::NoAnswer { address } = cause {
+        format!("{address} did not answer in time")
+    } else if let ConnectError::Unreachable { address, source } = cause {
+        format!("{address}: {source}")
+    } else {
+        return error.into();
+    };
+    let fix = "check its address and that it is running, or pass --function if it is private";
+    format!("this machine cannot reach the database ({reason}): {fix}").into()
 }
 
 /// The error codes that `Invoke` returns if the function is not ready. For example, a function in a

@@ -53,6 +53,8 @@ pub mod parked;
 mod prune;
 mod prune_input;
 mod queues;
+#[doc(hidden)]
+pub mod reasons;
 #[cfg(feature = "sqs")]
 #[doc(hidden)]
 pub mod redrive;

@@ -23,6 +23,8 @@ pub enum Overview {
     NewestKeys,
     /// Returns which of these ids are keys in the keyed table or among the recent failures.
     KnownKeys(Vec<String>),
+    /// Returns the last failure of each of these SQS messages.
+    LastFailures(Vec<String>),
     /// Lists the outbox messages that were published in the transaction that committed this key.
     Published(ProcessedKey),
     /// Returns the outbox's backlog.
@@ -42,6 +44,10 @@ pub(crate) async fn overview(command: Overview, until: Instant) -> Result<Value,
         }
         Overview::KnownKeys(ids) => {
             json!(query_with_deadline(until, inspect::known_keys(pg, schema, &ids, timeout)).await?)
+        }
+        Overview::LastFailures(ids) => {
+            let failures = inspect::last_failures(pg, schema, &ids, timeout);
+            json!(query_with_deadline(until, failures).await?)
         }
         Overview::Published(key) => {
             json!(query_with_deadline(until, inspect::published(pg, schema, &key, timeout)).await?)

@@ -88,8 +88,7 @@ impl Action {
         };
         Ok(match self {
             Self::Redrive { consumer, only } => {
-                let (report, to) = run_redrive(app, consumer, only, true).await?;
-                let mut facts = describe_redrive(&report, consumer, &to);
+                let (report, mut facts) = run_redrive(app, consumer, only, true).await?;
                 if only.is_none() {
                     facts.push(
                         "Messages that reach the DLQ while you read this are sent back too."
@@ -211,8 +210,8 @@ impl Action {
         let mut command = OutboxCommand::default();
         let (count, noun, effect) = match self {
             Self::Redrive { consumer, only } => {
-                let (report, to) = run_redrive(app, consumer, only, false).await?;
-                return Ok(describe_redrive(&report, consumer, &to));
+                let (_, facts) = run_redrive(app, consumer, only, false).await?;
+                return Ok(facts);
             }
             Self::Forget {
                 consumer,
@@ -283,13 +282,14 @@ pub(super) fn missing_key_message(consumer: &str) -> String {
     )
 }
 
-/// Redrives a consumer's DLQ messages. Returns the report and the name of the destination queue.
+/// Redrives a consumer's DLQ messages. Returns the report and sentences that describe it, or fails
+/// if `inboxctl redrive` would.
 async fn run_redrive(
     app: &App,
     consumer: &str,
     only: &Option<HashSet<String>>,
     dry_run: bool,
-) -> Result<(Redriven, String), Error> {
+) -> Result<(Redriven, Vec<String>), Error> {
     let (to, from) = aws::ConsumerQueues::find(app, consumer)
         .await?
         .into_readable()?;
@@ -316,10 +316,13 @@ async fn run_redrive(
     };
     let keys = redrive::postgres(&app.common);
     let _guard = app.dlq_lock.lock().await;
-    Ok((
-        redrive::run_until_done(&command, &keys, &None, drop).await?,
-        name,
-    ))
+    let report = redrive::run_until_done(&command, &keys, &None, drop).await?;
+    let facts = describe_redrive(&report, consumer, &name);
+    if redrive::has_failed(&command, &report) {
+        let error = report.error.as_deref().unwrap_or("it did not complete");
+        return Err(format!("{error}. {}", facts.join(" ")).into());
+    }
+    Ok((report, facts))
 }
 
 fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> {
@@ -346,18 +349,18 @@ fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> 
             pluralize(report.left, "message")
         ));
     }
-    let reasons = BTreeSet::from_iter(report.reasons.values());
+    let mut reasons = BTreeSet::from_iter(report.reasons.values());
+    reasons.retain(|reason| Some(*reason) != report.error.as_ref());
     facts.extend(
         reasons
             .iter()
             .map(|reason| format!("A message stays in the DLQ because {reason}.")),
     );
-    facts.extend(
-        report
-            .error
-            .iter()
-            .map(|error| format!("The redrive did not complete: {error}")),
-    );
+    let groups = BTreeSet::from_iter(report.causes.iter().flat_map(|cause| cause.groups.keys()));
+    if !groups.is_empty() {
+        let groups = redrive::abbreviate(groups.into_iter().cloned().collect(), 10);
+        facts.push(format!("Groups: {groups}. {}", redrive::OVERTAKEN));
+    }
     if report.dry_run && report.finished && report.unseen > 0 {
         facts.push(format!(
             "About {} more will follow. SQS does not return them until these have been moved.",

@@ -10,9 +10,12 @@ use lambda_inbox_functions::explain::{Queues, list, story};
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, StatusRequest};
 use lambda_inbox_functions::overview::Overview;
 use lambda_inbox_functions::parked::{List, ParkedCommand, ParkedSummaryRequest, Show};
+use lambda_inbox_functions::reasons::group_by_reason;
 use lambda_inbox_store::inspect::Bars;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The maximum number of failed messages that the UI loads and groups. The limit is needed because
 /// a Lambda response cannot exceed 6 MB, and each error message can have 2,000 characters.
@@ -29,9 +32,9 @@ pub(super) enum Question {
     Doctor,
     Overview(Overview),
     Explain(Explain),
-    Failures {
-        consumer: Option<String>,
-    },
+    Failures,
+    /// These errors, grouped as in the dry run.
+    Reasons(Vec<String>),
     Outbox,
     /// The counts of failed stream and broker records. Given an id, also the matching records.
     Glance(ParkedSummaryRequest),
@@ -47,7 +50,7 @@ pub(super) enum Question {
         consumer: String,
         bars: Bars,
     },
-    /// A list of the messages in a consumer's DLQ.
+    /// A consumer's messages in its DLQ, and how many messages of any queue were read.
     Letters {
         consumer: String,
     },
@@ -69,7 +72,22 @@ impl Question {
         matches!(self, Self::LetterBody { .. } | Self::ParkedBody { .. })
     }
 
+    /// Runs the query with a time limit, so that the page recovers from a connection that hangs.
     pub(super) async fn answer(self, app: &App) -> Result<Value, Error> {
+        // Cancelling a scan would leave its messages hidden.
+        if matches!(
+            self,
+            Self::Letters { .. } | Self::Letter { .. } | Self::LetterBody { .. }
+        ) {
+            return self.run(app).await;
+        }
+        let is_slow = matches!(self, Self::Explain(_) | Self::Doctor);
+        let seconds = if is_slow { 180 } else { 30 };
+        let answer = timeout(Duration::from_secs(seconds), self.run(app)).await;
+        answer.map_err(|_| format!("there was no response within {seconds} seconds"))?
+    }
+
+    async fn run(self, app: &App) -> Result<Value, Error> {
         let common = &app.common;
         Ok(match self {
             Self::Setup => setup(app),
@@ -77,18 +95,16 @@ impl Question {
             Self::Doctor => doctor(app).await?,
             Self::Overview(command) => common.call(&command).await?,
             Self::Explain(command) => json!(common.call(&command).await?),
-            Self::Failures { consumer } => {
-                let since = None;
-                let limit = Some(FAILURES_MAX);
-                json!(
-                    common
-                        .call(&FailuresRequest {
-                            consumer,
-                            since,
-                            limit
-                        })
-                        .await?
-                )
+            Self::Failures => {
+                let command = FailuresRequest {
+                    limit: Some(FAILURES_MAX),
+                    ..FailuresRequest::default()
+                };
+                json!(common.call(&command).await?)
+            }
+            Self::Reasons(errors) => {
+                let errors = Vec::from_iter(errors.iter().map(String::as_str));
+                json!(group_by_reason(&errors))
             }
             Self::Outbox => common.call(&Overview::Waiting).await?,
             Self::Glance(glance) => json!(common.call(&ParkedCommand::Glance(glance)).await?),
@@ -111,17 +127,16 @@ impl Question {
                     .await?
                     .into_readable()?;
                 let _guard = app.dlq_lock.lock().await;
-                json!(list(dlq, queue.name()).await?)
+                let (letters, read) = list(dlq, queue.name()).await?;
+                json!({ "letters": letters, "read": read })
             }
             Self::Letter { consumer, id } => json!(search_dlq(app, consumer, id, false).await?),
             Self::LetterBody { consumer, id } => {
-                let found = search_dlq(app, consumer, id.clone(), true).await?.letter;
-                let body = found
-                    .filter(|message| message.message_id == id)
-                    .and_then(|message| message.body);
-                json!(body.ok_or(
-                    "the DLQ message was not found: it is gone or in flight, or a duplicate of it was received first"
-                )?)
+                let found = search_dlq(app, consumer, id.clone(), true).await?;
+                let mut copies = found.letter.into_iter().chain(found.other_letters);
+                let message = copies.find(|message| message.message_id == id);
+                let body = message.and_then(|message| message.body);
+                json!(body.ok_or("the DLQ message was not found: it is gone or in flight")?)
             }
         })
     }

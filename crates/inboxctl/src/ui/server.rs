@@ -9,7 +9,7 @@ use super::queries::Question;
 use crate::call::Error;
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{Request, State};
+use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn};
@@ -60,6 +60,9 @@ const SECURITY_HEADERS: [(&str, &str); 6] = [
     ("x-content-type-options", "nosniff"),
 ];
 
+/// Enough for the 2,000 errors of 2,000 characters that the page may send to be grouped.
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+
 /// The body of a request to `POST /api`.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -84,7 +87,8 @@ pub(super) async fn serve(
     app: Arc<App>,
     token: String,
 ) -> std::io::Result<()> {
-    let mut router = Router::new().route("/api", post(api));
+    let api = post(api).layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX));
+    let mut router = Router::new().route("/api", api);
     for (name, content) in FILES {
         let (path, content_type) = match name.rsplit('.').next() {
             Some("html") => ("", "text/html; charset=utf-8"),

@@ -28,7 +28,7 @@ pub(crate) async fn dlq(readable: usize, count: usize) -> MockServer {
     sqs
 }
 
-fn line(sqs: &MockServer, queue: &str, flags: &str) -> String {
+pub(crate) fn line(sqs: &MockServer, queue: &str, flags: &str) -> String {
     let url = sqs.uri();
     format!("redrive --from {url}/1/dead-{queue} --to {url}/1/{queue} --consumer shop {flags}")
 }
@@ -52,7 +52,9 @@ async fn ten_thousand_messages_fit_on_one_screen() {
     fail(&mut world, "0, 5999", time, varying).await;
     fail(&mut world, "6000, 8899", time, r"E'no stock\x1b[2K'").await;
     let unique = "'no user ' || translate(n::text, '0123456789', 'abcdefghij')";
-    fail(&mut world, "8900, 8999", time, unique).await;
+    fail(&mut world, "8900, 8995", time, unique).await;
+    let rare = "(ARRAY['timeout', 'disk full', 'card declined', 'bad request'])[n - 8995]";
+    fail(&mut world, "8996, 8999", time, rare).await;
     world.key("shop", "sqs", "m-9000").await;
     world.key("shop", "tenant-t", "order-8899").await;
 
@@ -65,7 +67,8 @@ async fn ten_thousand_messages_fit_on_one_screen() {
        from 2027-01-04 10:00:00Z to 2027-01-04 11:39:59Z
        example: order-0 (MessageId m-0): HTTP 503 for tenant-a after 0 ms
   2899 failed: no stock\\u{1b}[2K\n",
-        "98 failed for other reasons",
+        "96 failed: no user …\n",
+        "3 failed for other reasons",
         "2 already processed",
         "999 no recorded failure",
         "LAMBDA_INBOX_FAILURE_LOG=on",
@@ -115,6 +118,33 @@ async fn the_counts_are_lower_bounds_if_a_fifo_queue_hides_messages() {
     let line = line(&sqs, "orders.fifo", "--dry-run --key other --keys-kept 28d");
     let text = with_aws(&sqs, None, &line).good();
     assert!(text.contains("at least 3 would be redriven"), "{text}");
+}
+
+#[tokio::test]
+async fn a_fifo_dry_run_names_the_groups_and_says_that_they_may_have_continued() {
+    for (queue, is_fifo) in [("orders.fifo", true), ("orders", false)] {
+        let sqs = sqs("1", "0").await;
+        let line = line(&sqs, queue, "--dry-run --key other --keys-kept 9999d");
+        let text = with_aws(&sqs, None, &line).good();
+        assert_eq!(text.contains("groups: g (1)\n"), is_fifo, "{text}");
+        assert_eq!(text.contains("may have run already"), is_fifo, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_warns_if_its_receives_can_move_messages_to_a_further_dlq() {
+    for has_policy in [true, false] {
+        let sqs = dlq(1, 1).await;
+        let policy = json!({ "deadLetterTargetArn": "arn:aws:sqs:eu-west-1:111122223333:archive" });
+        let attributes = json!({ "RedrivePolicy": policy.to_string() });
+        if has_policy {
+            let answer = mock("GetQueueAttributes", json!({ "Attributes": attributes }));
+            answer.with_priority(1).mount(&sqs).await;
+        }
+        let line = line(&sqs, "orders", "--dry-run --key other --keys-kept 28d");
+        let log = with_aws(&sqs, None, &line).failed(0);
+        assert_eq!(log.contains("queue, archive"), has_policy, "{log}");
+    }
 }
 
 #[tokio::test]

@@ -17,6 +17,7 @@ mod function;
 mod isolation;
 mod key;
 mod laptop;
+mod large_dlq;
 mod letters;
 mod load;
 #[path = "../../../../tests/manual/marked.rs"]

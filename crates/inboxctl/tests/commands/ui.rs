@@ -266,6 +266,7 @@ async fn letters_of_a_fifo_queue_go_back_all_together_and_only_under_a_key_that_
         ),
         ("shop=other", preview(json!(["m-1"])), "would overtake"),
         ("shop=other", preview(Value::Null), "About 4 more"),
+        ("shop=other", preview(Value::Null), "may have run already"),
         (
             "shop=other",
             json!({ "ask": { "letters": { "consumer": "shop" } } }),
@@ -312,6 +313,18 @@ async fn the_browser_is_opened_with_the_token() {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
     assert_eq!(std::fs::read_to_string(&opened).unwrap(), url);
+}
+
+#[tokio::test]
+async fn a_database_that_this_machine_cannot_reach_gets_no_advice_about_a_functions_network() {
+    let url = [("DATABASE_URL", "postgres://app@127.0.0.1:9/shop")];
+    let ui = Ui::start(&["--no-open"], &url);
+    let error = ui.send(json!({ "ask": "failures" })).await.1.to_string();
+    assert!(
+        error.contains("this machine cannot reach the database (127.0.0.1:9")
+            && !error.contains("subnets"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

@@ -21,15 +21,16 @@ pub struct Listed {
 
 /// Lists up to about 500 messages in the DLQ `queue`. Several queues can share a DLQ, so messages
 /// that came from a queue other than `source_queue` are omitted. The messages are invisible until
-/// the list is complete.
-pub async fn list(queue: Queue, source_queue: &str) -> Result<Vec<Listed>, BoxError> {
+/// the list is complete. Also returns how many messages were read, including the omitted ones.
+pub async fn list(queue: Queue, source_queue: &str) -> Result<(Vec<Listed>, usize), BoxError> {
     let mut scan = DlqScan::new(queue, VISIBILITY_TIMEOUT);
     let messages = receive(&mut scan, source_queue).await;
     // Release the messages even if receiving has failed.
     let released = scan.release().await;
     let name = scan.queue.name();
     released.map_err(|error| describe_error(name, error))?;
-    Ok(messages.map_err(|error| describe_error(name, error))?)
+    let messages = messages.map_err(|error| describe_error(name, error))?;
+    Ok((messages, scan.seen_ids.len()))
 }
 
 async fn receive(scan: &mut DlqScan, source_queue: &str) -> Result<Vec<Listed>, String> {

@@ -61,7 +61,6 @@ fn is_uuid(id: &str) -> bool {
 
 /// Returns the ids that have not matched any message in the scan so far.
 pub(super) fn unmatched_ids(ids: &HashSet<String>, scan: &DlqScan) -> Vec<String> {
-    let is_unmatched =
-        |id: &&String| !scan.seen_ids.contains(*id) && !scan.seen_ids.contains(&*stored_id(id));
-    ids.iter().filter(is_unmatched).cloned().collect()
+    let unmatched = ids.iter().filter(|id| !scan.has_seen(id));
+    unmatched.cloned().collect()
 }

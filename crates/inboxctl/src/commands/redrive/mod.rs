@@ -2,7 +2,9 @@
 
 mod report;
 
-use self::report::{has_failed, print_text};
+pub(crate) use self::report::{OVERTAKEN, abbreviate, has_failed};
+
+use self::report::print_text;
 use crate::call::{
     COMMAND_TIMEOUT, Common, EXIT_FAILURE, Error, NO_DATABASE, has_database, has_redis_or_dynamodb,
     has_retention,
@@ -28,7 +30,7 @@ use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub(crate) const HELP: &str = "Start with --dry-run, which groups the messages by the reason of their last failure. That needs LAMBDA_INBOX_FAILURE_LOG=on in the consumer.
+pub(crate) const HELP: &str = "Start with --dry-run, which groups the messages by the reason of their last failure. That needs LAMBDA_INBOX_FAILURE_LOG=on in the consumer. A dry run raises each message's receive count, and reads at most about 120,000 messages, because SQS allows no more in flight.
 
 Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
 
@@ -48,7 +50,7 @@ For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis
 
 Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. With customer managed keys, you need kms:Decrypt on the DLQ's key, and kms:GenerateDataKey and kms:Decrypt on the queue's. A dry run does not test all of these.
 
-It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes.
+It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes, or for 20 if the DLQ has over 1,000 messages.
 
 To confirm that a redriven message was processed, pass its key to `inboxctl explain`. For the MessageIds that --only and --skip take, add --json to the dry run.
 
@@ -160,6 +162,11 @@ async fn note_unknown_calls(common: &Common, input: &Redrive) {
 fn warn_about_result(input: &Redrive, report: &Redriven) {
     if !input.dry_run {
         warn_about_unmatched_skips(input, report);
+    } else if let Some(dlq) = &report.further_dlq {
+        eprintln!(
+            "warning: each dry run raises the messages' receive counts, so SQS may move them on to \
+             this DLQ's own dead-letter queue, {dlq}"
+        );
     }
     let matched_nothing =
         report.finished && report.sent + report.booked == 0 && report.reasons.is_empty();

@@ -8,13 +8,16 @@ use std::collections::BTreeMap;
 // These limits keep the text on one screen. The JSON is complete.
 const ERRORS_MAX: usize = 4;
 const NAMES_MAX: usize = 3;
-const SCOPES_MAX: usize = 5;
+const COUNTS_MAX: usize = 5;
 
 /// The scope of the default key, which says nothing about who is affected.
 const DEFAULT_SCOPE: &str = "sqs";
 
+/// What a dry run says about the FIFO groups that it lists.
+pub(crate) const OVERTAKEN: &str = "Later messages of these FIFO groups may have run already, and redriven messages run after them.";
+
 /// Returns whether a request failed, or messages that the command selects may have been missed.
-pub(super) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
+pub(crate) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
     if report.error.is_some() || command.dry_run {
         return report.error.is_some();
     }
@@ -98,6 +101,9 @@ fn print_causes(causes: &[Cause]) {
         );
     }
     others.iter().for_each(print_cause);
+    if causes.iter().any(|cause| !cause.groups.is_empty()) {
+        println!("{OVERTAKEN}");
+    }
     if !causes.is_empty() {
         print!("\n");
     }
@@ -115,15 +121,10 @@ fn print_cause(cause: &Cause) {
         escape_for_terminal(&cause.reason)
     );
     if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
-        let mut scopes = Vec::from_iter(&cause.scopes);
-        scopes.sort_by_key(|(_, count)| Reverse(**count));
-        let scopes = scopes
-            .iter()
-            .map(|(scope, count)| format!("{scope} ({count})"));
-        print_detail(&format!(
-            "scopes: {}",
-            abbreviate(scopes.collect(), SCOPES_MAX)
-        ));
+        print_counts("scopes", &cause.scopes);
+    }
+    if !cause.groups.is_empty() {
+        print_counts("groups", &cause.groups);
     }
     if let Some((first, last)) = cause.first_at.as_ref().zip(cause.last_at.as_ref()) {
         print_detail(&format!(
@@ -145,6 +146,17 @@ fn print_cause(cause: &Cause) {
     }
 }
 
+/// Prints the names with the most messages.
+fn print_counts(label: &str, counts: &BTreeMap<String, u64>) {
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(_, count)| Reverse(**count));
+    let names = counts
+        .iter()
+        .map(|(name, count)| format!("{name} ({count})"));
+    let names = abbreviate(names.collect(), COUNTS_MAX);
+    print_detail(&format!("{label}: {names}"));
+}
+
 fn print_reasons_to_stay(reasons: &BTreeMap<String, String>) {
     let mut ids_by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (id, reason) in reasons {
@@ -160,7 +172,7 @@ fn print_detail(text: &str) {
 }
 
 /// Joins the first `shown` names, and counts the others.
-fn abbreviate(names: Vec<String>, shown: usize) -> String {
+pub(crate) fn abbreviate(names: Vec<String>, shown: usize) -> String {
     match names.len().saturating_sub(shown) {
         0 => names.join(", "),
         others => format!("{} and {others} more", names[..shown].join(", ")),

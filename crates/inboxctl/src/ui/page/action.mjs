@@ -35,7 +35,8 @@ export async function preview(question, action) {
       heading.textContent = 'Done';
       show([done, letters && p('That does not mean that they were processed. Search for them in a minute to check.'), letters], 'Close');
     } catch (error) {
-      show([problem('The action failed', error), quiet('The action may have partly completed. Close this dialog to see the current state.')], 'Close');
+      heading.textContent = 'Failed';
+      show([problem('Error', error), quiet('The action may have partly completed. Close this dialog to see the current state.')], 'Close');
     }
   };
   draw(dialog, heading, box);

@@ -1,5 +1,7 @@
 // Requests to the server, and the forms of its answers.
 
+import { grouped } from './words.mjs';
+
 /**
  * @typedef {{exactly?: number, at_least?: number, about?: number}} Count
  * @typedef {{first: number, seconds: number, count: number}} Bars
@@ -8,7 +10,7 @@
  *   processed_at: string, status: string, layout: string}} Key
  * @typedef {{consumer: string, source: string?, message_id: string?, transport_message_id: string?, outcome: string, error: string}} Failure
  * @typedef {Failure & {failed_at: string, receive_count: number}} Try
- * @typedef {Failure & {tries: number, first_at: string, last_at: string}} Failed
+ * @typedef {Failure & {tries: number, first_at: string, last_at: string, is_processed: boolean}} Failed
  * @typedef {{messages: Failed[], has_more: boolean, is_failure_log_used: boolean}} Failures
  * @typedef {{id: string, destination: string, status: string, published_at: string, due_at: string, done_at: string?, error: string?}} Fate
  * @typedef {{messages: Fate[], is_alone: boolean, is_cut: boolean}} Published
@@ -24,7 +26,8 @@
  * @typedef {Record<string, (number | null)[]>} Metrics
  * @typedef {{name: string, is_fifo: boolean, waiting: number, hidden: number, dead: {name: string, count: number}?}} Queue
  * @typedef {{message_id: string, sent_at: number?}} Letter
- * @typedef {{letters_unseen?: number, letter?: {message_id: string, is_certain: boolean}?}} Sought
+ * @typedef {{message_id: string, is_certain: boolean}} Match
+ * @typedef {{letters_unseen?: number, letter?: Match?, other_letters?: Match[]}} Sought
  * @typedef {{id: string, destination: string, group: string?, status: string, error: string, behind: number}} Unsent
  * @typedef {{destination: string, waiting: number, parked: number, oldest_at: string}} Destination
  * @typedef {{findings: {severity: string, code: string, subject: string, seen: string, why: string, fix: string}[], not_checked: string[],
@@ -64,6 +67,21 @@ export const ask = (question) => send({ ask: question });
 
 /** For an answer that the rest of a view can do without. @param {string | object} question @returns {Promise<any>} */
 export const tryToAsk = (question) => ask(question).catch((error) => error);
+
+/**
+ * Groups items as the dry run does, the most common reason first. Items with different `kind`s stay apart.
+ * @template T @param {T[]} items @param {(item: T) => unknown[]} kind @param {(item: T) => string} error @returns {Promise<[string, T[]][]>}
+ */
+export async function byReason(items, kind, error) {
+  /** @type {[string, T[]][]} */
+  const groups = [];
+  for (const same of grouped(items, (item) => JSON.stringify(kind(item)))) {
+    /** @type {{text: string, members: number[]}[]} */
+    const reasons = await ask({ reasons: same.map(error) });
+    for (const { text, members } of reasons) groups.push([text, members.sort((a, b) => a - b).map((at) => same[at])]);
+  }
+  return groups.sort(([, a], [, b]) => b.length - a.length);
+}
 
 /** Is filled before the first view. @type {Setup} */
 export const setup = { name: '', is_read_only: true, shows_body: false, with_queue: [], with_function: [] };

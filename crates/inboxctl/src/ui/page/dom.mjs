@@ -90,15 +90,24 @@ export function later(text, what, content) {
 
 /**
  * Does `work` now, and again after each pause for as long as `box` is on the page. It rests while nobody looks, or while
- * somebody selects text or answers a question.
+ * somebody selects text or answers a question. A notice says so if it rests, or if `work` takes longer than a pause.
  * @param {Element} box @param {number} seconds @param {() => Promise<unknown>} work
  */
 export async function repeat(box, seconds, work) {
   const isResting = () => document.hidden || getSelection()?.type === 'Range' || document.querySelector('dialog[open]');
   const pause = (/** @type {number} */ time) => new Promise((resolve) => setTimeout(resolve, time * 1000));
+  const notice = h('p', { class: 'card bad stale', role: 'status' });
+  const warn = (/** @type {string} */ why) => {
+    draw(notice, sign('bad'), `The figures may be out of date: ${why}.`);
+    box.before(notice);
+  };
   do {
+    const timer = setTimeout(warn, seconds * 1000, 'a request is still waiting for its response');
     await work();
+    clearTimeout(timer);
+    notice.remove();
     await pause(seconds);
+    if (isResting()) warn('updates are paused while text is selected, a dialog is open or this tab is hidden');
     while (box.isConnected && isResting()) await pause(1);
   } while (box.isConnected);
 }

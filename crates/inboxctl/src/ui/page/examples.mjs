@@ -2,7 +2,7 @@
 
 import { ask } from './api.mjs';
 import { addressOf, h, later, link, p } from './dom.mjs';
-import { grouped, reasonOf } from './words.mjs';
+import { grouped } from './words.mjs';
 
 /** @import {Key} from './api.mjs' */
 
@@ -23,7 +23,7 @@ const bare = (text) => text.toLowerCase().match(/\p{L}+|\d+/gu)?.map((it) => it.
 const isOwn = (key) => key.message_id !== key.transport_message_id && key.source !== 'outbox' && key.source !== 'sqs';
 
 /** One key of the form that most have. @param {Key[]} keys */
-const typical = (keys) => grouped(keys, (key) => reasonOf(key.message_id)).sort((a, b) => b.length - a.length)[0][0];
+const typical = (keys) => grouped(keys, (key) => key.message_id.replace(/[\w-]*\d[\w-]*/g, '#')).sort((a, b) => b.length - a.length)[0][0];
 
 /** Opens a key that differs from what was typed only in its spelling. Otherwise it names similar ones, and examples. @param {string} asked */
 export function examples(asked) {

@@ -146,16 +146,17 @@ function amongLetters(consumer, id, notFound) {
     /** @type {Promise<Sought>} */
     const search = turn.then(() => (dead?.count && box.isConnected ? ask({ letter: { consumer, id } }) : {}));
     turn = search.catch(() => null);
-    const { letter, letters_unseen } = await search;
+    const { letter, other_letters = [], letters_unseen } = await search;
     if (letter && !letter.is_certain) {
       return card('unknown', `A message in the DLQ of ${consumer} contains this id, but may be a different message: `, link(letter.message_id));
     }
     if (letter) {
       if (notFound) notFound.remove();
-      const back = is_fifo ? redriveButton('Send all DLQ messages back', consumer, null) : redriveButton('Send back', consumer, [letter.message_id]);
-      const buttons = [back, bodyButton({ letter_body: { consumer, id: letter.message_id } })];
+      const ids = [letter, ...other_letters].filter((it) => it.is_certain).map((it) => it.message_id);
+      const back = is_fifo ? redriveButton('Send all DLQ messages back', consumer, null) : redriveButton('Send back', consumer, ids);
+      const copies = ids.map((id) => row('MessageId', code(id), bodyButton({ letter_body: { consumer, id } })));
       const text = p('SQS has moved it to ', code(dead?.name ?? ''), '. It is not retried unless somebody sends it back.');
-      return verdict('bad', [`It is in the DLQ of ${consumer}`], text, row(buttons), noBodies());
+      return verdict('bad', [`${ids.length > 1 ? `${ids.length} copies are` : 'It is'} in the DLQ of ${consumer}`], text, copies, row(back), noBodies());
     }
     return quiet(
       letters_unseen ? `It is not among the visible DLQ messages of ${consumer}, but ${letters_unseen} are hidden. ` : `It is not in the DLQ of ${consumer}. `,

@@ -2,15 +2,15 @@
 
 import { setup, tryToAsk } from './api.mjs';
 import { chart } from './chart.mjs';
-import { button, card, code, details, draw, h, p, problem, quiet, repeat, row, sign, visible } from './dom.mjs';
-import { WHO_LOGS, ago, amount, counted, duration, figure, isStuck, number, when } from './words.mjs';
+import { button, card, code, details, draw, h, lookAgain, p, problem, quiet, repeat, row, sign, visible } from './dom.mjs';
+import { WHO_LOGS, ago, amount, clock, counted, duration, figure, isStuck, number, when } from './words.mjs';
 
 /**
  * @import {Activity, Bars, Count, Metrics, Parked, Queue, Report, Status} from './api.mjs'
  * @import {Child, Tone} from './dom.mjs'
  * @import {Bar, Missing, Series} from './chart.mjs'
  * @typedef {{bars: Bars, status: Status, activity: Activity | Error, queues: Map<string, Queue | Error>,
- *   metrics: Map<string, Metrics | Error>, parked?: Parked | Error, report?: Report | Error}} Known
+ *   metrics: Map<string, Metrics | Error>, parked?: Parked | Error, report?: Report | Error, checkedAt?: number}} Known
  */
 
 const SPANS = {
@@ -71,7 +71,7 @@ export function now(chosen) {
   }
   // It asks much, so it lets the others go first.
   setTimeout(repeat, 500, box, DOCTOR, async () => {
-    if (box.isConnected) known.report = await tryToAsk('doctor');
+    if (box.isConnected) Object.assign(known, { checkedAt: Date.now(), report: await tryToAsk('doctor') });
     show();
   });
   const choose = (/** @type {string} */ name) =>
@@ -90,13 +90,19 @@ function everything(known) {
   const { status, activity } = known;
   const failing = activity instanceof Error ? status.failures.map((it) => it.consumer) : Object.keys(activity.failed);
   const names = [...new Set([...status.consumers.map((it) => it.consumer), ...failing, ...setup.with_queue, ...setup.with_function])].sort();
+  const urgency = (/** @type {string} */ name) => {
+    const queue = known.queues.get(name);
+    return 2 * Number(status.failures.some((it) => it.consumer === name)) + Number(queue instanceof Error || Boolean(queue?.dead?.count));
+  };
+  names.sort((a, b) => urgency(b) - urgency(a));
   return [
     h('div', { class: 'tiles' }, tiles(known)),
     activity instanceof Error && problem('The chart could not be loaded from the database', activity),
+    known.parked instanceof Error && problem('Parked records could not be counted', known.parked),
     names.map((name) => consumerCard(name, known)),
     names.length === 0 && card('unknown', 'No consumer has processed a message yet.'),
-    doctor(known.report),
     quiet(`Updated ${when(status.now)}, and every few seconds.`),
+    doctor(known),
   ];
 }
 
@@ -110,7 +116,7 @@ function tile(name, tone, value, note, view = '') {
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
 
 /** @param {Known} known */
-function tiles({ status, queues, parked, report }) {
+function tiles({ status, queues, parked, report, checkedAt = 0 }) {
   const failed = sum(status.failures.map((it) => it.count));
   const answered = [...queues.values()].flatMap((it) => (it instanceof Error ? [] : [it]));
   // Several queues may share a dead-letter queue.
@@ -135,13 +141,13 @@ function tiles({ status, queues, parked, report }) {
     records('Stored records', 'stored', 'they are retried automatically'),
     tile(
       'Outbox',
-      isStuck(outbox) ? 'bad' : 'good',
+      isStuck(outbox) ? 'bad' : outbox.oldest_at ? 'unknown' : 'good',
       amount(outbox.parked) ? `${figure(outbox.parked)} parked` : `${figure(outbox.waiting)} waiting`,
       outbox.oldest_at ? `oldest: ${ago(outbox.oldest_at)}` : 'all messages were sent',
       'outbox',
     ),
     findings
-      ? tile('Settings', findings.length ? 'bad' : 'good', counted(findings.length, 'problem'), 'see the findings below')
+      ? tile('Settings', findings.length ? 'bad' : 'good', counted(findings.length, 'problem'), `as of ${clock(checkedAt)}, see below`)
       : tile('Settings', 'unknown', 'unknown', report ? 'see below' : 'checking…'),
   ];
 }
@@ -167,7 +173,8 @@ function queueLine(queue, oldest) {
   return p(
     'Queue ', code(queue.name), ': ', h('strong', {}, `${number(queue.waiting)} waiting`), `, ${number(queue.hidden)} in flight or waiting for a retry. `,
     oldest !== undefined && queue.waiting + queue.hidden > 0 && ['The oldest message is ', h('strong', {}, duration(oldest)), ' old. '],
-    queue.dead ? `${counted(queue.dead.count, 'DLQ message')}.` : 'It has no dead-letter queue.',
+    // Other queues may share the DLQ, and SQS counts only its total.
+    queue.dead ? ['The DLQ ', code(queue.dead.name), ` has ${counted(queue.dead.count, 'message')} in total.`] : 'It has no dead-letter queue.',
   );
 }
 
@@ -220,10 +227,10 @@ function series(name, { bars, activity, metrics: all }) {
   return rows;
 }
 
-/** @param {Report | Error | undefined} report */
-function doctor(report) {
+/** @param {Known} known */
+function doctor({ report, checkedAt = 0 }) {
   if (!report) return null;
-  const heading = h('h2', {}, 'What the doctor says');
+  const heading = row(h('h2', {}, `What the doctor said on ${when(checkedAt)}`), lookAgain());
   if (report instanceof Error) return [heading, problem('The checks could not run', report)];
   const findings = report.findings.map((it) =>
     details(

@@ -47,17 +47,6 @@ export const WHO_LOGS = 'Consumers write the failure log if they have LAMBDA_INB
 
 export const NO_LOG = `No failure reasons are available, because the failure log is empty. ${WHO_LOGS} The consumer's own log has all reasons.`;
 
-const WORD = /([\w-]+)/;
-
-/** Errors that differ only in words with digits, such as ids, are one reason. @param {string} error */
-export const reasonOf = (error) => error.split(WORD).map((word) => (/\d/.test(word) ? '#' : word)).join('');
-
-/** What errors of one reason have in common. @param {string[]} errors */
-export function common(errors) {
-  const all = errors.map((error) => error.split(WORD));
-  return all[0].map((word, at) => (all.every((words) => words[at] === word) ? word : '…')).join('');
-}
-
 /** The outbox's alarm rings after as long. @param {import('./api.mjs').Status['outbox']} outbox */
 export const isStuck = ({ parked, oldest_at }) => amount(parked) > 0 || (oldest_at !== null && Date.now() - Date.parse(oldest_at) > 600_000);
 
