@@ -126,7 +126,9 @@ Resources:
         self.assert_books_once(project, queue)
 
         def receipts():
-            return aws("sqs").receive_message(QueueUrl=outputs["ReceiptsUrl"], MaxNumberOfMessages=10, VisibilityTimeout=0).get("Messages", [])
+            return (
+                aws("sqs").receive_message(QueueUrl=outputs["ReceiptsUrl"], MaxNumberOfMessages=10, VisibilityTimeout=0).get("Messages", [])
+            )
 
         self.wait_for(outputs["ConsumerFunctionName"], "Both receipts", lambda: sorted(it["Body"] for it in receipts()) == ["p-1", "p-2"])
         self.assert_is_verified(project, outputs["VerifyCommand"])

@@ -61,5 +61,7 @@ class Project:
         copies = "".join(re.findall(rf"(?m)^  (?:{names}):\n(?:    .*\n)+", text)).replace(old_code, new_code)
         copies = re.sub(r"&\w+ ", "", copies)
         copies = re.sub(rf"(?m)(^  |!Ref |!GetAtt )({names})\b", r"\1Refunds\2", copies)
-        text = text.replace("\nResources:\n", f"\nResources:\n{copies}").replace('ConsumerName: "web-shop"', 'ConsumerName: "web-shop,refunds"')
+        text = text.replace("\nResources:\n", f"\nResources:\n{copies}").replace(
+            'ConsumerName: "web-shop"', 'ConsumerName: "web-shop,refunds"'
+        )
         file.write_text(f"{text}  RefundsQueueUrl:\n    Value: !Ref RefundsQueue\n")

@@ -99,7 +99,9 @@ class Checkov(unittest.TestCase):
         for project in sorted(self.projects.iterdir()):
             tool = project.name.partition("-")[0]
             found = {pathlib.Path(path).name for path in checked if path.startswith(f"/{project.name}/")}
-            optional = {path.name for path in (*project.glob("database.yaml"), *project.glob("inbox.yaml"), *project.glob(".github/workflows/*"))}
+            optional = {
+                path.name for path in (*project.glob("database.yaml"), *project.glob("inbox.yaml"), *project.glob(".github/workflows/*"))
+            }
             self.assertLessEqual(SCANNED[tool] | optional, found, project.name)
 
     def test_the_queues_of_each_cdk_app_require_tls(self):

@@ -2,7 +2,7 @@
 
 // Describes a user's SQS consumer in the words and values of the templates of `add`.
 
-const { findMappings, flagLines } = require('./mappings');
+const { findMappings, missingLines } = require('./mappings');
 const { entries, hasType, reference, value, withoutComments } = require('./outline');
 
 /** @typedef {Map<string, string>} Resources */
@@ -50,7 +50,7 @@ function describeConsumer(template, chosen, destinations) {
   if (/^python3\.(9|\d\d)$/.test(runtime)) values.runtime = runtime;
   values.alias = alias && !entries(template, 'Parameters').has(alias) ? `:${alias}` : '';
   values.destinations = arns.length === 1 ? arns[0] : `!Join [",", [${arns.join(', ')}]]`;
-  return { words, values: { ...values, function: consumer, mappings: flagLines(mappings) } };
+  return { words, values: { ...values, function: consumer, mappings: missingLines(mappings) } };
 }
 
 /**

@@ -10,6 +10,7 @@ const { entries, hasType, reference, value } = require('./outline');
  */
 
 const FLAG = 'FunctionResponseTypes: [ReportBatchItemFailures]';
+const LIMIT = 'ScalingConfig: { MaximumConcurrency: 10 } # Each invocation holds connections to the database.';
 
 /**
  * Returns at least one mapping. The variable that `add` prints covers all of a function's mappings, so none may be missed.
@@ -28,9 +29,13 @@ function findMappings(resources, chosen) {
     }
   }
   const unclear = mappings.find((mapping) => !mapping.consumer && lacksFlag(mapping));
-  if (unclear) throw new Error(`cannot tell whether ${unclear.name} invokes your consumer from SQS: write out its Type, or its FunctionName as a !Ref`);
+  if (unclear)
+    throw new Error(
+      `cannot tell whether ${unclear.name} invokes your consumer from SQS: write out its Type, or its FunctionName as a !Ref`,
+    );
   const functions = [...resources.keys()].filter((name) => mappings.some(({ consumer }) => consumer === name));
-  if (!functions.length) throw new Error('no function in the template reads an SQS queue: add an SQS event in block style, or give another --template');
+  if (!functions.length)
+    throw new Error('no function in the template reads an SQS queue: add an SQS event in block style, or give another --template');
   if (chosen === undefined ? functions.length > 1 : !functions.includes(chosen)) {
     throw new Error(`choose one of these functions with --function: ${functions.join(', ')}`);
   }
@@ -38,14 +43,19 @@ function findMappings(resources, chosen) {
 }
 
 /**
- * Returns the lines that follow the function's variables.
+ * Returns the mappings' missing settings, which follow the function's variables.
  * @type {(mappings: Mapping[]) => string}
  */
-function flagLines(mappings) {
-  mappings = mappings.filter(lacksFlag);
-  const events = mappings.filter(({ isEvent }) => isEvent).map(({ name }) => `\n        ${name}:\n          Properties:\n            ${FLAG}`);
-  const resources = mappings.filter(({ isEvent }) => !isEvent).map(({ name }) => `\n  ${name}:\n    Properties:\n      ${FLAG}`);
-  return [...(events.length ? ['\n      Events:', ...events] : []), ...resources].join('');
+function missingLines(mappings) {
+  let [events, resources] = ['', ''];
+  for (const mapping of mappings) {
+    const settings = lacksFlag(mapping) ? [FLAG] : [];
+    if (!value(mapping.text, '(?:ScalingConfig|ProvisionedPollerConfig)')) settings.push(LIMIT);
+    if (!settings.length) continue;
+    if (mapping.isEvent) events += [`\n        ${mapping.name}:\n          Properties:`, ...settings].join('\n            ');
+    else resources += [`\n  ${mapping.name}:\n    Properties:`, ...settings].join('\n      ');
+  }
+  return (events && `\n      Events:${events}`) + resources;
 }
 
 /** @type {(resources: Map<string, string>, mapping: string) => string} */
@@ -61,4 +71,4 @@ function lacksFlag({ text }) {
   return !text.includes('ReportBatchItemFailures');
 }
 
-module.exports = { findMappings, flagLines };
+module.exports = { findMappings, missingLines };

@@ -70,7 +70,7 @@ pub(super) fn describe(
     values.insert("condition".into(), condition.to_owned());
     values.insert("destinations".into(), destinations);
     values.insert("function".into(), function.clone());
-    values.insert("mappings".into(), mappings::flag_lines(&mappings));
+    values.insert("mappings".into(), mappings::missing_lines(&mappings));
     Ok((tags, values))
 }
 

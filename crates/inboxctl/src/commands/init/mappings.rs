@@ -3,6 +3,7 @@
 use super::outline::{Entries, has_type, reference, value};
 
 const FLAG: &str = "FunctionResponseTypes: [ReportBatchItemFailures]";
+const LIMIT: &str = "ScalingConfig: { MaximumConcurrency: 10 } # Each invocation holds connections to the database.";
 
 /// An event of a function, or else a resource of its own.
 pub(super) struct Mapping {
@@ -75,17 +76,24 @@ pub(super) fn find(resources: &Entries, chosen: Option<&str>) -> Result<Vec<Mapp
     Ok(mappings)
 }
 
-/// Returns the lines that follow the function's variables.
-pub(super) fn flag_lines(mappings: &[Mapping]) -> String {
+/// Returns the mappings' missing settings, which follow the function's variables.
+pub(super) fn missing_lines(mappings: &[Mapping]) -> String {
     let mut events = String::new();
     let mut resources = String::new();
-    for Mapping { name, is_event, .. } in mappings.iter().filter(|mapping| mapping.lacks_flag()) {
-        match is_event {
-            true => {
-                events += &format!("\n        {name}:\n          Properties:\n            {FLAG}")
-            }
-            false => resources += &format!("\n  {name}:\n    Properties:\n      {FLAG}"),
+    for mapping in mappings {
+        let lacks_limit =
+            value(&mapping.text, "(?:ScalingConfig|ProvisionedPollerConfig)").is_empty();
+        let mut settings = Vec::from_iter(mapping.lacks_flag().then_some(FLAG));
+        settings.extend(lacks_limit.then_some(LIMIT));
+        if settings.is_empty() {
+            continue;
         }
+        let (lines, indent) = match mapping.is_event {
+            true => (&mut events, "        "),
+            false => (&mut resources, "  "),
+        };
+        let (name, settings) = (&mapping.name, settings.join(&format!("\n{indent}    ")));
+        *lines += &format!("\n{indent}{name}:\n{indent}  Properties:\n{indent}    {settings}");
     }
     match events.is_empty() {
         true => resources,

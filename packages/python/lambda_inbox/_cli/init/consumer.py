@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from .mappings import find_mappings, flag_lines
+from .mappings import find_mappings, missing_lines
 from .outline import entries, has_type, reference, value, without_comments
 
 LANGUAGES = {"nodejs": "typescript", "python": "python", "provided": "rust"}
@@ -48,7 +48,7 @@ def describe_consumer(template: str, function: str | None, destinations: list[st
     values |= {"runtime": runtime} if re.fullmatch(r"python3\.(9|\d\d)", runtime) else {}
     values["alias"] = f":{alias}" if alias and alias not in entries(template, "Parameters") else ""
     values["destinations"] = arns[0] if len(arns) == 1 else f"""!Join [",", [{", ".join(arns)}]]"""
-    return words, values | {"function": function, "mappings": flag_lines(mappings)}
+    return words, values | {"function": function, "mappings": missing_lines(mappings)}
 
 
 def _describe_queue(resources: dict[str, str], name: str, advised_visibility: int) -> tuple[set[str], dict[str, str]]:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from .outline import entries, has_type, reference, value
 
 FLAG = "FunctionResponseTypes: [ReportBatchItemFailures]"
+LIMIT = "ScalingConfig: { MaximumConcurrency: 10 } # Each invocation holds connections to the database."
 
 
 class Mapping(NamedTuple):
@@ -39,12 +40,16 @@ def find_mappings(resources: dict[str, str], chosen: str | None) -> list[Mapping
     return [mapping for mapping in mappings if mapping.function == (chosen or functions[0])]
 
 
-def flag_lines(mappings: list[Mapping]) -> str:
-    """Returns the lines that follow the function's variables."""
-    mappings = list(filter(_lacks_flag, mappings))
-    events = [f"\n        {mapping.name}:\n          Properties:\n            {FLAG}" for mapping in mappings if mapping.is_event]
-    resources = [f"\n  {mapping.name}:\n    Properties:\n      {FLAG}" for mapping in mappings if not mapping.is_event]
-    return "".join((["\n      Events:", *events] if events else []) + resources)
+def missing_lines(mappings: list[Mapping]) -> str:
+    """Returns the mappings' missing settings, which follow the function's variables."""
+    events = resources = ""
+    for mapping in mappings:
+        settings = [FLAG] * _lacks_flag(mapping) + [LIMIT] * (not value(mapping.text, "(?:ScalingConfig|ProvisionedPollerConfig)"))
+        if settings and mapping.is_event:
+            events += f"\n        {mapping.name}:\n          Properties:" + "".join(f"\n            {line}" for line in settings)
+        elif settings:
+            resources += f"\n  {mapping.name}:\n    Properties:" + "".join(f"\n      {line}" for line in settings)
+    return (events and f"\n      Events:{events}") + resources
 
 
 def _function_of(resources: dict[str, str], mapping: str) -> str:
