@@ -6,7 +6,6 @@ import sys
 
 from support import ROOT
 from support.commands import command
-
 from tools.test_init import PROGRAMS, URL, Case, contents
 
 sys.path.append(str(ROOT / "tests/manual"))
