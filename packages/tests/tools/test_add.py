@@ -153,6 +153,15 @@ class Add(Case):
         for template in SOUND + by_name, SOUND.replace("Api: {Type: HttpApi}", "Hidden: *queued"):
             self.assertIn("cannot tell whether Hidden invokes your consumer", self.add(template, code=3)[0])
 
+    def test_events_on_one_line_are_refused_instead_of_missed(self):
+        template = """Resources:
+  Packer:
+    Properties:
+      Events: {Boxes: {Type: SQS, Properties: {Queue: !Ref BoxesArn}}}
+  Crates: {Type: AWS::Lambda::EventSourceMapping, Properties: {FunctionName: !Ref Packer, EventSourceArn: !Ref CratesArn}}
+"""
+        self.assertIn("write the Events of Packer in block style", self.add(template, code=3)[0])
+
     def test_the_functions_condition_alias_and_shared_variables_count(self):
         template = SOUND.replace(
             "        Type: AWS::Serverless::Function", "        Condition: 'Ships'\n        Type: AWS::Serverless::Function"

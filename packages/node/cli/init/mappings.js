@@ -20,7 +20,10 @@ function findMappings(resources, chosen) {
   /** @type {Mapping[]} */
   const mappings = [];
   for (const [name, resource] of resources) {
-    for (const [event, text] of entries(resource, 'Properties', 'Events')) {
+    const events = entries(resource, 'Properties').get('Events') ?? '';
+    if (hasType(events.split('\n')[0], 'SQS'))
+      throw new Error(`write the Events of ${name} in block style, with each event on its own line`);
+    for (const [event, text] of entries(events)) {
       const isTyped = value(text, 'Type');
       if (hasType(text, 'SQS') || !isTyped) mappings.push({ consumer: isTyped ? name : '', name: event, isEvent: true, text });
     }

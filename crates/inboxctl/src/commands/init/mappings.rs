@@ -34,7 +34,14 @@ impl Mapping {
 pub(super) fn find(resources: &Entries, chosen: Option<&str>) -> Result<Vec<Mapping>, String> {
     let mut mappings = Vec::new();
     for (id, resource) in &resources.0 {
-        for (name, text) in &Entries::of(resource).below("Properties").below("Events").0 {
+        let properties = Entries::of(resource).below("Properties");
+        let first_line = properties.text("Events").lines().next();
+        if first_line.is_some_and(|line| has_type(line, "SQS")) {
+            return Err(format!(
+                "write the Events of {id} in block style, with each event on its own line"
+            ));
+        }
+        for (name, text) in &properties.below("Events").0 {
             if has_type(text, "SQS") {
                 mappings.push(Mapping::new(id, name, true, text));
             } else if value(text, "Type").is_empty() {

@@ -23,7 +23,10 @@ def find_mappings(resources: dict[str, str], chosen: str | None) -> list[Mapping
     """Returns at least one mapping. The variable that `add` prints covers all of a function's mappings, so none may be missed."""
     mappings = []
     for name, resource in resources.items():
-        for event, text in entries(resource, "Properties", "Events").items():
+        events = entries(resource, "Properties").get("Events", "")
+        if has_type(events.partition("\n")[0], "SQS"):
+            raise RuntimeError(f"write the Events of {name} in block style, with each event on its own line")
+        for event, text in entries(events).items():
             if has_type(text, "SQS") or not value(text, "Type"):
                 mappings.append(Mapping(name if value(text, "Type") else "", event, True, text))
         if has_type(resource, "AWS::Lambda::EventSourceMapping") and not value(resource, "(?:StartingPosition|Queues)"):
