@@ -162,6 +162,11 @@ class Add(Case):
 """
         self.assertIn("write the Events of Packer in block style", self.add(template, code=3)[0])
 
+    def test_a_flag_that_depends_on_a_condition_counts_as_missing(self):
+        for types, is_missing in ("[ReportBatchItemFailures]", False), ("!If [Partial, [ReportBatchItemFailures], []]", True):
+            printed, _ = self.add(EXISTING.replace("OrdersQueue.Arn\n", f"OrdersQueue.Arn\n            FunctionResponseTypes: {types}\n"))
+            self.assertEqual(bool(re.search(FLAG, printed)), is_missing, types)
+
     def test_the_functions_condition_alias_and_shared_variables_count(self):
         template = SOUND.replace(
             "        Type: AWS::Serverless::Function", "        Condition: 'Ships'\n        Type: AWS::Serverless::Function"

@@ -71,7 +71,7 @@ function functionOf(resources, mapping) {
 
 /** @type {(mapping: Mapping) => boolean} */
 function lacksFlag({ text }) {
-  return !text.includes('ReportBatchItemFailures');
+  return value(text, 'FunctionResponseTypes') !== 'ReportBatchItemFailures';
 }
 
 module.exports = { findMappings, missingLines };

@@ -25,7 +25,7 @@ impl Mapping {
     }
 
     fn lacks_flag(&self) -> bool {
-        !self.text.contains("ReportBatchItemFailures")
+        value(&self.text, "FunctionResponseTypes") != "ReportBatchItemFailures"
     }
 }
 

@@ -63,4 +63,4 @@ def _function_of(resources: dict[str, str], mapping: str) -> str:
 
 
 def _lacks_flag(mapping: Mapping) -> bool:
-    return "ReportBatchItemFailures" not in mapping.text
+    return value(mapping.text, "FunctionResponseTypes") != "ReportBatchItemFailures"
