@@ -126,13 +126,13 @@ Resources:
     UpdateReplacePolicy: Retain
     Properties:
       FifoQueue: true
-      VisibilityTimeout: !FindInMap [ByTimeout, !Ref FunctionTimeout, VisibilityTimeout]
-      MessageRetentionPeriod: 345600
+      VisibilityTimeout: !FindInMap [FifoByTimeout, !Ref FunctionTimeout, VisibilityTimeout]
+      MessageRetentionPeriod: 1209600 # 14 days, because messages wait behind a failing one. Lowering it deletes older messages.
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
       RedrivePolicy:
         deadLetterTargetArn: !GetAtt FifoDeadLetterQueue.Arn
-        maxReceiveCount: 22
+        maxReceiveCount: !If [KeepsOrder, !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Receives], 22]
 
   FifoDeadLetterQueue:
     Type: AWS::SQS::Queue
@@ -173,10 +173,10 @@ Resources:
         LogGroup: !Ref PruneLogs
       Environment:
         Variables:
-          LAMBDA_INBOX_RETENTION: !Sub ${KeyRetentionDays}d
+          LAMBDA_INBOX_RETENTION: &KeyRetention !If [HasKeyRetention, !Sub "${KeyRetentionDays}d", !If [ReadsFifo, 42d, 28d]]
           # A message's time in the queue plus its time in the DLQ. The prune refuses to run if keys are kept for less time.
-          # An existing queue's retention is unknown here, so the KeysOutliveExistingQueues rule requires 28 days.
-          LAMBDA_INBOX_QUEUE_RETENTION: !If [HasShortDlqRetention, 14d, 18d]
+          # An existing queue's retention is unknown here, so the KeysOutliveOtherQueues rule requires 28 days.
+          LAMBDA_INBOX_QUEUE_RETENTION: !If [ReadsFifo, 28d, !If [HasShortDlqRetention, 14d, 18d]]
           # If another deployment uses this schema too, list this stack's consumers instead.
           LAMBDA_INBOX_PRUNE_CONSUMERS: "*"
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
@@ -252,7 +252,7 @@ Resources:
       Environment:
         Variables:
           # Lets `inboxctl doctor` report keys that should have been pruned.
-          LAMBDA_INBOX_RETENTION: !Sub ${KeyRetentionDays}d
+          LAMBDA_INBOX_RETENTION: *KeyRetention
           # The prune's database role has the privileges to read and delete keys, and to send the outbox.
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
       EventInvokeConfig: { MaximumEventAgeInSeconds: 60, MaximumRetryAttempts: 0 }
@@ -435,14 +435,15 @@ Resources:
   # ---- Alarms. They select the inbox's metrics by function name, so they work with any consumer name. ----
 
   # On a standard queue, this metric excludes messages that were received three times. FailuresAlarm and ConsumerErrorsAlarm cover those.
+  # A FIFO queue never moves a failing message to the back, so this alarm fires about 20 minutes after a group is blocked.
   # Source: Amazon SQS Developer Guide, "Available CloudWatch metrics".
   OldestMessageAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: WatchesQueue
     Properties:
       AlarmDescription: >-
-        The oldest message has been waiting too long. The consumer is paused or cannot keep up, or a FIFO message group is stuck. See
-        "Messages wait too long" in docs/guide/operating.md.
+        The oldest message has been waiting too long. The consumer is paused or cannot keep up, or a FIFO message group is blocked. See
+        "Messages wait too long" in docs/guide/operating.md. On a FIFO queue, start with "A FIFO group is blocked" on that page.
       Namespace: AWS/SQS
       MetricName: ApproximateAgeOfOldestMessage
       Dimensions:
@@ -504,7 +505,10 @@ Resources:
       EvaluationPeriods: !If
         - CallsSqs
         - !FindInMap [ByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
-        - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
+        - &Periods !If
+          - ReadsFifo
+          - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Periods]
+          - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
       DatapointsToAlarm: !If [CallsSqs, 2, 3]
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
@@ -650,7 +654,7 @@ Resources:
       Dimensions: [{ Name: FunctionName, Value: !Ref ConsumerFunction }]
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
+      EvaluationPeriods: *Periods
       DatapointsToAlarm: 2
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
@@ -872,6 +876,13 @@ Parameters:
     ConstraintDescription: >-
       must be standard, fifo, or the ARNs of one or two queues, separated by a comma without a space. Replace standard,keys=100d with
       SourceQueue=standard KeyRetentionDays=100. For a stream or broker, keep the template of 0.2.0: see docs/upgrading.md
+  FifoPriority:
+    Type: String
+    AllowedValues: [order, progress]
+    Default: order
+    Description: >-
+      Applies if SourceQueue is fifo. With order, a failing message blocks its group for four days before it moves to the dead-letter
+      queue. With progress, it moves after 22 receives, and its group continues without it. See "FIFO queues" in docs/guide/retries.md.
   FunctionTimeout:
     Type: String
     AllowedValues: ["10", "30", "60", "120", "300", "900", "1800"]
@@ -922,13 +933,13 @@ Parameters:
   KeyRetentionDays:
     # A Number would allow values such as 14.0, which the rules would not match.
     Type: String
-    AllowedPattern: ^(1[4-9]|[2-9][0-9]|[1-9][0-9]{2,4})$
-    Default: "28"
+    AllowedPattern: ^(1[4-9]|[2-9][0-9]|[1-9][0-9]{2,4})?$
+    Default: ""
     Description: >-
-      The number of days that keys are kept. A duplicate that arrives later is processed again. If SourceQueue is standard or fifo, the
-      minimum is 18, or 14 if DeadLetterRetentionDays is 10. For fifo, add 4 days if you redrive the dead-letter queue. For an existing
-      queue, the minimum is 28.
-    ConstraintDescription: must be a whole number of days from 14 to 99999, without a unit
+      The number of days that keys are kept. A duplicate that arrives later is processed again. If empty, it is 28, or 42 on a FIFO
+      queue, which allows for one redrive. If SourceQueue is standard, the minimum is 18, or 14 if DeadLetterRetentionDays is 10.
+      Otherwise, the minimum is 28.
+    ConstraintDescription: must be a whole number of days from 14 to 99999, without a unit, or empty for the default
   DeadLetterRetentionDays:
     Type: String
     AllowedValues: ["10", "14"]
@@ -1006,7 +1017,8 @@ Parameters:
     Default: "0"
     Description: >-
       Retries a poison or mismatched SQS message after this many seconds, so that it reaches the dead-letter queue sooner and without
-      the rest of its FIFO group. With 0, it is retried after the visibility timeout. See "Poison messages" in docs/guide/retries.md.
+      the rest of its FIFO group. Use it with FifoPriority=progress. With 0, such a message is retried after the visibility timeout. See
+      "Poison messages" in docs/guide/retries.md.
     ConstraintDescription: must be a whole number of seconds from 0 to 9999
   PublishTo:
     Type: String
@@ -1035,22 +1047,23 @@ Rules:
         AssertDescription: >-
           A FIFO queue delivers 10 messages at most per batch. Set BatchSize to a value from 1 to 10, or set ProvisionedPollers.
   # A key must outlive its message. These two rules list the values, because rules cannot compare numbers.
-  KeysOutliveNewQueues:
-    RuleCondition:
-      Fn::Contains: [["14", "15", "16", "17"], !Ref KeyRetentionDays]
+  KeysOutliveStandardQueues:
+    RuleCondition: !And
+      - !Equals [!Ref SourceQueue, standard]
+      - Fn::Contains: [["14", "15", "16", "17"], !Ref KeyRetentionDays]
     Assertions:
       - Assert: !Equals [!Ref DeadLetterRetentionDays, "10"]
         AssertDescription: >-
           A message can spend 4 days in the queue and 14 in the dead-letter queue. Set KeyRetentionDays to 18 or more, or set
           DeadLetterRetentionDays to 10, which deletes older messages from the dead-letter queue.
-  KeysOutliveExistingQueues:
+  KeysOutliveOtherQueues:
     RuleCondition:
       Fn::Contains: [["14", "15", "16", "17", "18", "19", "20", "21", "22", "23", "24", "25", "26", "27"], !Ref KeyRetentionDays]
     Assertions:
-      - Assert: !Or [!Equals [!Ref SourceQueue, standard], !Equals [!Ref SourceQueue, fifo]]
+      - Assert: !Equals [!Ref SourceQueue, standard]
         AssertDescription: >-
-          Set KeyRetentionDays to 28 or more unless SourceQueue is exactly standard or fifo, because an existing queue and its
-          dead-letter queue can each keep a message for 14 days.
+          Set KeyRetentionDays to 28 or more unless SourceQueue is standard, because a FIFO or existing queue and its dead-letter queue
+          can each keep a message for 14 days. With 42, keys also outlive one redrive of a FIFO queue.
   TwoPollersAtLeast:
     Assertions:
       - Assert: !Not [!Equals [!Ref ProvisionedPollers, "1"]]
@@ -1113,6 +1126,15 @@ Mappings:
     "300": { VisibilityTimeout: 1810, Periods: 19, PeriodsWithBackoff: 19 }
     "900": { VisibilityTimeout: 5410, Periods: 55, PeriodsWithBackoff: 55 }
     "1800": { VisibilityTimeout: 10810, Periods: 109, PeriodsWithBackoff: 109 }
+  # On a FIFO queue, Receives times VisibilityTimeout is just over four days. SQS allows 1,000 receives, so the timeout is at least 360.
+  FifoByTimeout:
+    "10": { VisibilityTimeout: 360, Periods: 4, Receives: 1000 }
+    "30": { VisibilityTimeout: 360, Periods: 4, Receives: 1000 }
+    "60": { VisibilityTimeout: 370, Periods: 4, Receives: 1000 }
+    "120": { VisibilityTimeout: 730, Periods: 8, Receives: 500 }
+    "300": { VisibilityTimeout: 1810, Periods: 19, Receives: 200 }
+    "900": { VisibilityTimeout: 5410, Periods: 55, Receives: 68 }
+    "1800": { VisibilityTimeout: 10810, Periods: 109, Receives: 34 }
 
 # !Select fails if its item is missing, so some expressions first append separators, as in "${SourceQueue},". Split at ":", an ARN has its
 # service at index 2, its account at 4, and a queue's name at 5.
@@ -1122,6 +1144,8 @@ Conditions:
   MakesQueue: !Or [!Condition IsStandard, !Condition IsFifo]
   # A queue's name contains a dot only in the suffix ".fifo".
   ReadsFifo: !Or [!Condition IsFifo, !Not [!Equals [!Select [0, !Split [".fifo", !Ref SourceQueue]], !Ref SourceQueue]]]
+  KeepsOrder: !Equals [!Ref FifoPriority, order]
+  HasKeyRetention: !Not [!Equals [!Ref KeyRetentionDays, ""]]
   HasDeadLetters: !Or [!Condition MakesQueue, !Not [!Equals [*GivenDlq, ""]]]
   HasShortDlqRetention: !And [!Condition MakesQueue, !Equals [!Ref DeadLetterRetentionDays, "10"]]
   # CloudWatch only has a queue's metrics in the queue's own account, so an alarm in another account would never fire.
@@ -1155,7 +1179,7 @@ Metadata:
   AWS::CloudFormation::Interface:
     ParameterGroups:
       - Label: { default: Consumer }
-        Parameters: [SourceQueue, FunctionTimeout, BatchSize, MaximumConcurrency, ProvisionedPollers, Architecture, Runtime]
+        Parameters: [SourceQueue, FifoPriority, FunctionTimeout, BatchSize, MaximumConcurrency, ProvisionedPollers, Architecture, Runtime]
       - Label: { default: Retention }
         Parameters: [KeyRetentionDays, DeadLetterRetentionDays]
       - Label: { default: "Database and network: outputs of database.yaml, or yours" }

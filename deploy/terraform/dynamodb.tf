@@ -5,7 +5,7 @@ locals {
 
   key_variables = local.on_postgres ? {} : {
     LAMBDA_INBOX_DYNAMODB_TABLE = local.key_tables[0].name
-    LAMBDA_INBOX_RETENTION      = "${var.retention_days}d"
+    LAMBDA_INBOX_RETENTION      = "${local.retention_days}d"
   }
 
   # Source: Amazon DynamoDB Developer Guide, "Using IAM with DynamoDB transactions".

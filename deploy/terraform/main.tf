@@ -36,4 +36,8 @@ locals {
     [for it in var.stream[*] : it.retention_period * 3600],
     [for it in var.table[*] : 24 * 3600],
   )) / 86400)
+
+  # A FIFO message's age resets in the dead-letter queue, and after a redrive the message can wait in its queue again.
+  fifo_days      = local.is_fifo ? local.lifetime_days + ceil(var.queue.message_retention_seconds / 86400) : 0
+  retention_days = coalesce(var.retention_days, max(28, local.fifo_days))
 }

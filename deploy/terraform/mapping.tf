@@ -2,7 +2,7 @@
 
 locals {
   # On a FIFO queue, a failing message would take the rest of its group's batch to the dead-letter queue.
-  is_fifo    = anytrue([for it in var.queue[*] : endswith(it.name, ".fifo")])
+  is_fifo    = anytrue([for it in var.queue[*] : coalesce(it.fifo_queue, endswith(it.name, ".fifo"))])
   batch_size = coalesce(var.mapping.batch_size, local.is_fifo ? local.defaults.fifoBatchSize : local.defaults.batchSize)
   # A queue needs a window for more than ten messages. A plan may not know the queue's name, and so local.batch_size.
   window = local.is_queue && coalesce(var.mapping.batch_size, 1) > 10 ? 1 : 0
@@ -12,6 +12,17 @@ locals {
   visibility = local.is_queue ? var.queue.visibility_timeout_seconds : local.visibility_needed
   redrive    = try(jsondecode(var.queue.redrive_policy), {})
   receives   = try(tonumber(local.redrive.maxReceiveCount), null)
+
+  # A consumer with the poison retry has chosen progress over order.
+  wants_order = local.is_fifo && var.poison_retry_seconds == null && !contains(var.accept, "fifo-group-overtaken")
+}
+
+check "fifo_group_overtaken" {
+  assert {
+    # With ||, the result would be unknown for every new queue, and its first plan would warn.
+    condition     = local.wants_order ? coalesce(local.receives, 0) * local.visibility >= 86400 : true
+    error_message = "A failing message moves to the dead-letter queue within a day, and its FIFO group then continues without it. To keep the order, give the queue 14 days of retention, and make maxReceiveCount times visibility_timeout_seconds four days, such as ${local.defaults.fifoMaxReceiveCount} times ${local.defaults.fifoVisibilityTimeout}. If progress matters more than order, set accept = [\"fifo-group-overtaken\"]."
+  }
 }
 
 resource "aws_lambda_event_source_mapping" "consumer" {
@@ -60,7 +71,7 @@ resource "aws_lambda_event_source_mapping" "consumer" {
 
   lifecycle {
     precondition {
-      condition     = var.retention_days >= local.lifetime_days
+      condition     = local.retention_days >= local.lifetime_days
       error_message = "The source can redeliver a message after its key has been deleted, so it would be processed twice. Set retention_days to ${local.lifetime_days} or more."
     }
     precondition {

@@ -10,5 +10,5 @@ module "operate" {
   shared     = merge(local.shared, { architecture = try(regex("(arm64|x86_64)[.]zip$", var.operate.zip)[0], var.architecture) })
   statements = local.outbox_statements
   # With these, it can say whether this consumer's keys are older than they should be.
-  variables = { LAMBDA_INBOX_PRUNE_CONSUMERS = var.consumer, LAMBDA_INBOX_RETENTION = "${var.retention_days}d" }
+  variables = { LAMBDA_INBOX_PRUNE_CONSUMERS = var.consumer, LAMBDA_INBOX_RETENTION = "${local.retention_days}d" }
 }

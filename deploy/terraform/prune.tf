@@ -21,7 +21,7 @@ module "prune" {
   variables = merge(
     {
       LAMBDA_INBOX_PRUNE_CONSUMERS  = var.consumer
-      LAMBDA_INBOX_RETENTION        = "${var.retention_days}d"
+      LAMBDA_INBOX_RETENTION        = "${local.retention_days}d"
       LAMBDA_INBOX_SOURCE_RETENTION = "${local.lifetime_days}d"
     },
     local.outbox_variables,

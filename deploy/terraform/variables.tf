@@ -39,8 +39,9 @@ variable "function" {
 variable "queue" {
   description = <<-TEXT
     The aws_sqs_queue resource to read, standard or FIFO. Its visibility timeout must be at least six times the function's timeout,
-    and its maxReceiveCount at least 5 (22 is recommended). The aws_sqs_queue data source lacks these attributes, so for a queue
-    that is managed elsewhere, pass an object with the actual values. A new queue's redrive policy is checked during the apply.
+    and its maxReceiveCount at least 5. We recommend 22, or on a FIFO queue enough receives to last four days. The aws_sqs_queue data
+    source lacks these attributes, so for a queue that is managed elsewhere, pass an object with the actual values. A new queue's
+    redrive policy is checked during the apply.
   TEXT
   type = object({
     arn                        = string
@@ -48,6 +49,7 @@ variable "queue" {
     message_retention_seconds  = number
     visibility_timeout_seconds = number
     redrive_policy             = string
+    fifo_queue                 = optional(bool)
   })
   default = null
   validation {
@@ -260,14 +262,14 @@ variable "log_kms_key_arn" {
 
 variable "retention_days" {
   description = <<-TEXT
-    How long keys are kept, in whole days. Defaults to 28. The plan fails if the source can redeliver a message for longer than
-    that. The module cannot know how late your producers resend messages or how often you redrive, so add that time yourself.
+    How long keys are kept, in whole days. Defaults to 28, or on a FIFO queue to as much as 42, which covers both queues and one
+    redrive. The plan fails if the source can redeliver a message for longer than that. The module cannot know how late your
+    producers resend messages or how often you redrive, so add that time yourself.
   TEXT
   type        = number
-  default     = 28
-  nullable    = false
+  default     = null
   validation {
-    condition     = var.retention_days == floor(var.retention_days)
+    condition     = alltrue([for days in var.retention_days[*] : days == floor(days)])
     error_message = "Set retention_days to a whole number."
   }
 }
@@ -296,7 +298,8 @@ variable "poison_retry_seconds" {
     Queues only. Retries a poison or mismatched message after this many seconds, so that it reaches the dead-letter queue sooner and
     without the rest of its FIFO group. The module grants sqs:ChangeMessageVisibility, and adds LAMBDA_INBOX_POISON_RETRY_S to its
     environment output, which you must pass to your function. The function needs a network route to SQS, and in Node and Python its
-    inbox needs the sqs option. By default, such a message is retried after the visibility timeout.
+    inbox needs the sqs option. Use it with a maxReceiveCount of 22, also on a FIFO queue. By default, such a message is retried after
+    the visibility timeout.
   TEXT
   type        = number
   default     = null
@@ -334,6 +337,13 @@ variable "publish_to" {
 variable "alarm_topic_arn" {
   description = "The ARN of the SNS topic that the alarms notify, or none to deploy without notifications."
   type        = string
+}
+
+variable "accept" {
+  description = "The codes of warnings to suppress. The only code is fifo-group-overtaken. Defaults to none."
+  type        = set(string)
+  default     = []
+  nullable    = false
 }
 
 variable "omit_alarms" {

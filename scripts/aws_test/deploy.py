@@ -38,7 +38,8 @@ def create_consumers(record: Record, projects: dict[str, pathlib.Path], database
         "SecurityGroupIds": database["SecurityGroupId"],
         "AlarmTopicArn": "none",
     }
-    stacks = {source: create_stack(record, source, folder / "packaged.yaml", parameters) for source, folder in projects.items()}
+    by_source = {"sqs": parameters, "fifo": parameters | {"FifoPriority": "progress"}}
+    stacks = {source: create_stack(record, source, folder / "packaged.yaml", by_source[source]) for source, folder in projects.items()}
     return {source: wait_for_outputs(record, stack_id) for source, stack_id in stacks.items()}
 
 

@@ -53,7 +53,7 @@ class Case(unittest.TestCase):
 
     def assert_books_once_and_prunes(self, project: Project, source_arn: str, prune_function: str):
         self.assert_books_once(project, source_arn)
-        self.assert_prunes(project, prune_function)
+        self.assert_prunes(project, prune_function, "fifoKeyRetention" if source_arn.endswith(".fifo") else "keyRetention")
         self.assert_an_unsent_message_is_noticed(project, prune_function)
         if project.language == "typescript" and ":sqs:" in source_arn:
             self.assert_an_error_names_its_line(project, consumer_of(source_arn))
@@ -109,7 +109,7 @@ class Case(unittest.TestCase):
                 self.fail(f"{what} did not happen. The logs:\n{logs(consumer)}")
             time.sleep(0.3)
 
-    def assert_prunes(self, project: Project, prune_function: str):
+    def assert_prunes(self, project: Project, prune_function: str, retention: str):
         """The schedule would take an hour, so the test finds it and invokes its function."""
         self.assertIn(LIST["defaults"]["pruneSchedule"], schedules_of(prune_function))
         query = project.database.query
@@ -117,7 +117,7 @@ class Case(unittest.TestCase):
         old, young = (key for (key,) in query("SELECT message_id FROM lambda_inbox.inbox ORDER BY processed_at"))
         # The grace is 12 hours.
         for key, hours in ((old, 13), (young, 11)):
-            age = f"{LIST['defaults']['keyRetention']} {hours}h"
+            age = f"{LIST['defaults'][retention]} {hours}h"
             query("UPDATE lambda_inbox.inbox SET processed_at = now() - %s::interval WHERE message_id = %s", age, key)
         query(
             "INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint, processed_at) "

@@ -89,6 +89,9 @@ class Cdk(Case):
                     f"mkdir -p dist target/lambda/{project.folder.name} && npx --no-install cdk synth --build true --quiet --strict"
                 )
                 self.assert_synthesised_well(project, source)
+                if source == "fifo":
+                    progress = project.run("npx --no-install cdk synth --build true --json --strict --context fifoPriority=progress")
+                    self.assertRegex(progress, r'(?s)"maxReceiveCount": 22\b.*--accept fifo-group-overtaken=')
 
     def test_operate_zip_adds_the_function_with_the_architecture_in_its_name(self):
         project = Project("typescript", "git", self.addCleanup)

@@ -16,8 +16,7 @@ class ManualEdits(Case):
     def edited(self, language: str, tool: str, store: str) -> Project:
         """Returns a project whose tests have passed after the edits."""
         project = Project(language, "git", self.addCleanup, store)
-        # On a standard queue, the doctor accepts 14 days even without the edit to the DLQ.
-        project.init(tool, "fifo")
+        project.init(tool, "sqs")
         manual_edits.make_all(project.folder, language, store)
         project.install_and_test()
         return project
@@ -25,6 +24,9 @@ class ManualEdits(Case):
     def assert_keeps_keys_for_14_days(self, project: Project, file: str):
         retentions = re.findall(r'LAMBDA_INBOX_RETENTION"?: ?(?:&\w+ )?"?(\w+)', (project.folder / file).read_text())
         self.assertEqual(set(retentions), {"14d"})
+        # On a standard queue, the doctor accepts 14 days even without the edit to the DLQ.
+        queues = re.findall(r'(?:MessageRetentionPeriod|message_retention_seconds)"?: ?(\d+)', (project.folder / file).read_text())
+        self.assertEqual(set(queues), {"345600", "864000"})
         report = json.loads(project.run(f"'{project.inboxctl}' doctor --json {file}", check=False))
         self.assertEqual([it for it in report["findings"] if "keys-" in it["code"]], [])
 

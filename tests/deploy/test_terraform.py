@@ -325,12 +325,23 @@ class PlansOfOpenTofu(unittest.TestCase):
             self.assertEqual([group["kms_key_id"] for group in groups], [key] * 3)
 
     def test_a_fifo_queue_gets_batches_of_one_and_only_the_deployed_script_may_run(self):
-        call = known_queue(name="orders.fifo") | {"migrate": PYTHON | {"sql": "SELECT 'é'"}}
+        call = known_queue(240, name="orders.fifo") | {"migrate": PYTHON | {"sql": "SELECT 'é'"}}
         planned = self.planned({"fifo": call})
         self.assertEqual(planned["module.fifo.aws_lambda_event_source_mapping.consumer"]["batch_size"], 1)
         (environment,) = planned["module.fifo.module.migrate[0].aws_lambda_function.function"]["environment"]
         script = json.loads(planned["module.fifo.aws_lambda_invocation.migrate[0]"]["input"])["sql"]
         self.assertEqual(environment["variables"]["LAMBDA_INBOX_SQL_SHA256"], hashlib.sha256(script.encode()).hexdigest())
+
+    def test_a_fifo_group_that_is_overtaken_within_a_day_gets_a_warning_unless_the_caller_has_chosen_progress(self):
+        short = known_queue(239, name="orders.fifo")
+        (warning,) = self.plan({"short": short})
+        self.assertRegex(warning, "(?s)Check block assertion failed.*fifo-group-overtaken")
+        long = known_queue(1000, name="orders.fifo", message_retention_seconds=1209600)
+        accepted = short | {"accept": ["fifo-group-overtaken"]}
+        planned = self.planned({"long": long, "accepted": accepted, "poison": short | {"poison_retry_seconds": 1}})
+        for name, retention in ("long", "42d"), ("accepted", "28d"):
+            (environment,) = planned[f"module.{name}.module.prune[0].aws_lambda_function.function"]["environment"]
+            self.assertEqual(environment["variables"]["LAMBDA_INBOX_RETENTION"], retention)
 
     def test_values_may_be_unknown_or_sensitive(self):
         network = f'${{split(",", "{LATER}")}}'
@@ -371,7 +382,7 @@ class PlansOfOpenTofu(unittest.TestCase):
             "must point to dead_letter_queue": known_queue(target="another"),
             "maxReceiveCount to 22": known_queue(receives="4"),
             "before it reaches the dead-letter queue": known_queue(receives=1000),
-            "A FIFO queue": known_queue(name="orders.fifo", visibility_timeout_seconds=400) | {"mapping": {"batch_size": 11}},
+            "A FIFO queue": known_queue(240, name="orders.fifo", visibility_timeout_seconds=400) | {"mapping": {"batch_size": 11}},
             "only for a queue": STREAM | {"mapping": {"maximum_concurrency": 2}},
             "works only with a queue": STREAM | {"poison_retry_seconds": 3},
             "Set name": STREAM | {"consumer": "shop/orders"},

@@ -86,8 +86,10 @@ class Verify(unittest.TestCase):
         both = {"FifoQueue": "true"} if suffix else {}
         self.sqs.create_queue(QueueName=f"dead-{self.name}{suffix}", Attributes=both | {"MessageRetentionPeriod": "1209600"})
         self.queue_arn = f"arn:aws:sqs:eu-central-1:{account}:{self.name}{suffix}"
-        redrive = json.dumps({"deadLetterTargetArn": self.queue_arn.replace(":verify", ":dead-verify"), "maxReceiveCount": 22})
-        settings = both | {"VisibilityTimeout": "190", "RedrivePolicy": redrive}
+        # A FIFO group must wait for a day, and the queue keeps messages for four.
+        receives, visibility = (500, "360") if suffix else (22, "190")
+        redrive = json.dumps({"deadLetterTargetArn": self.queue_arn.replace(":verify", ":dead-verify"), "maxReceiveCount": receives})
+        settings = both | {"VisibilityTimeout": visibility, "RedrivePolicy": redrive}
         self.queue = self.sqs.create_queue(QueueName=self.name + suffix, Attributes=settings)["QueueUrl"]
         defaults = {"LAMBDA_INBOX_PROBES": "on", "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES": "on"}
         self.invoked = self.function(self.name, handler, defaults | variables)

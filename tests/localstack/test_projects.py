@@ -166,7 +166,9 @@ class GeneratedWithTheMessageId(Case):
         project = Project(self.folder(), language, source)
         project.use_installed_tool()
         project.variables |= variables
-        manual_edits.make_all(project.folder, language)
+        manual_edits.use_the_message_id(project.folder, language)
+        if source == "sqs":
+            manual_edits.keep_keys_for_14_days(project.folder)
         self.assertIn("1 passed", project.run(project.command))
         self.assertRegex(project.run(own_tests, DATABASE_URL=os.environ["DATABASE_URL"]), "[1-9] passed")
 
@@ -176,5 +178,8 @@ class GeneratedWithTheMessageId(Case):
     def test_typescript(self):
         self.assert_passes("typescript", "sqs", "npx --no-install tsc && npm test")
 
-    def test_python_on_a_fifo_queue(self):
+    def test_python(self):
+        self.assert_passes("python", "sqs", ".venv/bin/pytest")
+
+    def test_python_on_a_fifo_queue_which_cannot_have_14_days(self):
         self.assert_passes("python", "fifo", ".venv/bin/pytest")

@@ -44,6 +44,11 @@ def differences(resources, source, also=(), store="postgres"):
     ]
 
 
+def default(name, source):
+    """A FIFO queue has its own value for some defaults."""
+    return DEFAULTS[f"fifo{name[0].upper()}{name[1:]}" if source == "fifo" else name]
+
+
 def unequal(subject, properties, wanted):
     for name, value in wanted.items():
         if normal(properties.get(name)) != normal(value):
@@ -71,7 +76,7 @@ def of_alarms(found, mapping, source, has_outbox, store):
         watched[entry["of"].replace("relay", "prune")].add(normal(dimension["Value"]))
         alarm["Dimension"] = dimension["Name"]
         alarm["DatapointsToAlarm"] = alarm.get("DatapointsToAlarm") or alarm["EvaluationPeriods"]
-        three_receives = math.ceil(3 * DEFAULTS["visibilityTimeout"] / entry["period"]) if entry["coversThreeReceives"] else 0
+        three_receives = math.ceil(3 * default("visibilityTimeout", source) / entry["period"]) if entry["coversThreeReceives"] else 0
         same = ("namespace", "dimension", "statistic", "period", "datapointsToAlarm", "threshold", "treatMissingData")
         properties = {name[0].upper() + name[1:]: entry[name] for name in same} | {
             "AlarmDescription": entry["description"],
@@ -116,7 +121,7 @@ def of_rights(found, source, also):
 
 
 def of_mapping(mapping, source):
-    wanted = {"BatchSize": DEFAULTS["fifoBatchSize" if source == "fifo" else "batchSize"]}
+    wanted = {"BatchSize": default("batchSize", source)}
     if source in ("sqs", "fifo"):
         wanted["FunctionResponseTypes"] = ["ReportBatchItemFailures"]
         wanted["ScalingConfig"] = {"MaximumConcurrency": DEFAULTS["maximumConcurrency"]}
@@ -141,9 +146,9 @@ def of_queues(queues, source):
         return
     dead_letters, queue = sorted(queues, key=lambda it: bool(it.get("RedrivePolicy")))
     both = {"FifoQueue": source == "fifo", "MaximumMessageSize": DEFAULTS["maximumMessageSize"]}
-    times = {"VisibilityTimeout": DEFAULTS["visibilityTimeout"], "MessageRetentionPeriod": DEFAULTS["queueRetention"]}
+    times = {"VisibilityTimeout": default("visibilityTimeout", source), "MessageRetentionPeriod": default("queueRetention", source)}
     yield from unequal("the queue", queue, both | times)
-    yield from unequal("the queue", queue["RedrivePolicy"], {"maxReceiveCount": DEFAULTS["maxReceiveCount"]})
+    yield from unequal("the queue", queue["RedrivePolicy"], {"maxReceiveCount": default("maxReceiveCount", source)})
     yield from unequal("the dead-letter queue", dead_letters, both | {"MessageRetentionPeriod": DEFAULTS["deadLetterRetention"]})
 
 

@@ -23,15 +23,16 @@ class Alarms(unittest.TestCase):
     def test_a_message_that_keeps_failing_alone_rings_with_every_timeout(self):
         """OldestMessageAlarm does not see it after its third receive."""
         timeouts = source()["Parameters"]["FunctionTimeout"]["AllowedValues"]
-        for timeout, reaches_sqs in itertools.product(timeouts, ("false", "true")):
-            found = resources(DATABASE_OUTPUTS | {"FunctionTimeout": timeout, "ReachesSqs": reaches_sqs})
-            hidden = found["Queue"]["Properties"]["VisibilityTimeout"]
+        queues = {"standard": "Queue", "fifo": "FifoQueue"}
+        for timeout, reaches_sqs, kind in itertools.product(timeouts, ("false", "true"), queues):
+            found = resources(DATABASE_OUTPUTS | {"FunctionTimeout": timeout, "ReachesSqs": reaches_sqs, "SourceQueue": kind})
+            hidden = found[queues[kind]]["Properties"]["VisibilityTimeout"]
             even = [hidden] * 4
             growing = [max(hidden, min(hidden * 4**earlier, 3600)) for earlier in range(4)]
             # A function that crashes sets no pause, and neither does one in Node or Python.
             cases = [("ConsumerErrorsAlarm", even), ("FailuresAlarm", even)] + [("FailuresAlarm", growing)] * (reaches_sqs == "true")
             for name, pauses in cases:
-                with self.subTest(name, timeout=timeout, reaches_sqs=reaches_sqs, pauses=pauses):
+                with self.subTest(name, timeout=timeout, reaches_sqs=reaches_sqs, kind=kind, pauses=pauses):
                     alarm = found[name]["Properties"]
                     self.assertTrue(rings(alarm, [0, *itertools.accumulate(pauses)]))
                     self.assertTrue(rings(alarm, list(range(0, 900, 60))), "many messages fail for a quarter of an hour")

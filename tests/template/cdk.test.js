@@ -311,7 +311,9 @@ for (const [prop, [newSource, eventSource]] of Object.entries(EVENT_SOURCES)) {
 /** The source, and then for how long keys are kept and for how long it can deliver again. */
 const RETENTIONS = {
   'a queue': [(stack) => ({ queue: newQueue(stack) }), '28d', '18d'],
-  'a FIFO queue of 14 days': [(stack) => ({ queue: newQueue(stack, { fifo: true, retentionPeriod: days(14) }) }), '28d', '28d'],
+  'a FIFO queue of 14 days': [(stack) => ({ queue: newQueue(stack, { fifo: true, retentionPeriod: days(14) }) }), '42d', '28d'],
+  'a FIFO queue of 4 days': [(stack) => ({ queue: newQueue(stack, { fifo: true }) }), '28d', '18d'],
+  'an imported FIFO queue': [(stack) => ({ queue: sqs.Queue.fromQueueArn(stack, 'Queue', arn('sqs', 'payments.fifo')) }), '42d', '28d'],
   'a queue with a parameter': [(stack) => ({ queue: newQueue(stack, { retentionPeriod: seconds(parameter(stack)) }) }), '28d', '28d'],
   'an imported queue': [(stack) => ({ queue: sqs.Queue.fromQueueArn(stack, 'Queue', cdk.Fn.importValue('queue')) }), '28d', '28d'],
   'a stream of 90 days': [(stack) => ({ stream: new kinesis.Stream(stack, 'Stream', { retentionPeriod: days(90) }) }), '90d', '90d'],
@@ -379,6 +381,19 @@ test('a finding can be accepted', () => {
   const stack = newStack();
   const inbox = consume(stack, { queue: newQueue(stack, { deadLetterQueue: undefined }), accept: ['no-dead-letter-queue'] });
   assert.deepEqual(synthesise(inbox).codes, []);
+});
+
+test('a FIFO group that is overtaken within a day gets a warning, unless the app has chosen progress', () => {
+  const synthesiseWith = (maxReceiveCount, props) => {
+    const stack = newStack();
+    return synthesise(consume(stack, { queue: newQueue(stack, { fifo: true, visibilityTimeout: seconds(360), maxReceiveCount }), ...props }));
+  };
+  const { codes, warnings } = synthesiseWith(239);
+  assert.deepEqual(codes, ['fifo-group-overtaken']);
+  assert.match(warnings, /maxReceiveCount of 1000, a visibilityTimeout of 360 s/);
+  assert.deepEqual(synthesiseWith(240).codes, []);
+  assert.deepEqual(synthesiseWith(22, { accept: ['fifo-group-overtaken'] }).codes, []);
+  assert.deepEqual(synthesiseWith(22, { poisonRetrySeconds: 1 }).codes, []);
 });
 
 test('the names that are guessed can be accepted', () => {

@@ -109,7 +109,7 @@ class Refusing:
 
     def assert_described(self, source):
         # A guided deployment asks for each parameter, so their number must not grow unnoticed.
-        self.assertLessEqual(len(source["Parameters"]), 19)
+        self.assertLessEqual(len(source["Parameters"]), 20)
         for name, declared in source["Parameters"].items():
             self.assertTrue(declared.get("Description"), name)
             if {"AllowedPattern", "MinValue", "MaxValue"} & set(declared):

@@ -32,7 +32,8 @@ class Facts(unittest.TestCase):
             self.assertEqual(len(refusals(DATABASE_OUTPUTS | fifo)), more)
 
     def test_each_visibility_timeout_is_as_long_as_aws_advises(self) -> None:
-        for timeout, row in source()["Mappings"]["ByTimeout"].items():
+        tables = source()["Mappings"]
+        for timeout, row in [*tables["ByTimeout"].items(), *tables["FifoByTimeout"].items()]:
             least = fact("TIMEOUTS_ADVISED") * int(timeout) + fact("WINDOW_MIN")
             self.assertIn(row["VisibilityTimeout"], range(least, fact("VISIBILITY_MAX") + 1))
 
@@ -40,7 +41,8 @@ class Facts(unittest.TestCase):
     def test_queues_take_what_the_outbox_sends_and_keep_dead_letters_longest(self, parameters: dict, found: dict) -> None:
         for queue in of_type(found, "AWS::SQS::Queue").values():
             self.assertEqual(queue["MaximumMessageSize"], fact("MESSAGE_BYTES_MAX"))
-            self.assertEqual(queue["MessageRetentionPeriod"], fact("RETENTION_DEFAULT" if "RedrivePolicy" in queue else "RETENTION_MAX"))
+            is_standard_source = "RedrivePolicy" in queue and "FifoQueue" not in queue
+            self.assertEqual(queue["MessageRetentionPeriod"], fact("RETENTION_DEFAULT" if is_standard_source else "RETENTION_MAX"))
 
     def test_the_database_stack_names_the_same_zones_and_date(self) -> None:
         parameters = str(source(DATABASE)["Parameters"])

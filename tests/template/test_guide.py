@@ -10,6 +10,11 @@ LIST = json.loads((ROOT / "deploy/alarms-and-rights.json").read_text())
 
 
 class Guide(unittest.TestCase):
+    def test_the_oldest_message_alarm_also_names_the_runbook_for_a_fifo_queue(self):
+        (description,) = (alarm["description"] for alarm in LIST["alarms"] if alarm["name"] == "OldestMessage")
+        heading = re.search('FIFO queue, start with "(.+?)"', description)[1]
+        self.assertIn(f"# {heading}\n", (ROOT / "docs/guide/operating.md").read_text())
+
     def test_each_alarms_description_names_a_section_of_the_operators_page(self):
         """CDK, Terraform and generated projects take their descriptions from this list."""
         headings = re.findall(r"(?m)^#+ (.*)", (ROOT / "docs/guide/operating.md").read_text())

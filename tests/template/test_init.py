@@ -117,6 +117,20 @@ class Init(unittest.TestCase):
     def test_the_last_receive_is_even(self):
         self.assertEqual(deployed(self.projects["sqs"])["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] % 2, 0)
 
+    def test_a_fifo_project_keeps_keys_for_one_redrive_and_progress_changes_only_the_receive_count(self):
+        on_dynamodb = self.projects["fifo"].with_name("fifo-on-dynamodb")
+        options = ["--source", "fifo", "--store", "dynamodb", "--from", ROOT]
+        subprocess.run(["node", ROOT / "packages/node/cli/main.js", "init", on_dynamodb, *options], check=True, stdout=subprocess.DEVNULL)
+        self.assertEqual(differences(deployed(on_dynamodb), "fifo", store="dynamodb"), [])
+        for folder, function in (self.projects["fifo"], "Prune"), (on_dynamodb, "Consumer"):
+            found = deployed(folder)
+            self.assertEqual(variables(found, function)["LAMBDA_INBOX_RETENTION"], LIST["defaults"]["fifoKeyRetention"])
+            found["Queue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] = 22
+            self.assertEqual(deployed(folder, FifoPriority="progress"), found)
+        prune = variables(deployed(self.projects["fifo"]), "Prune")
+        self.assertEqual(prune["LAMBDA_INBOX_SOURCE_RETENTION"], LIST["defaults"]["fifoQueueLifetime"])
+        self.assertIn("--accept fifo-group-overtaken=", outputs_of(self.projects["fifo"], FifoPriority="progress")["VerifyCommand"])
+
     def test_a_brokers_alarm_watches_what_the_list_says(self):
         listed = {f"{alarm['name']}Alarm": alarm["properties"] for alarm in LIST["brokerAlarms"]}
         names = {"Cluster": "shop", "Group": "stack", "Topic": "orders", "Broker": "shop", "QueueName": "orders"}

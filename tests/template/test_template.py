@@ -12,7 +12,7 @@ import tomlkit
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
-from against_the_list import DEFAULTS, differences
+from against_the_list import DEFAULTS, default, differences
 from alarms import Alarms  # noqa: F401 - unittest runs it.
 from expanded import CONSUMER, ROOT, refusals, resources, source
 from support import (
@@ -288,7 +288,7 @@ class EveryStack(unittest.TestCase):
         self.assertEqual(limits, {"PruneFunction": (3600, 0), "OperateFunction": (60, 0)})
 
     def test_poison_messages_are_retried_sooner_only_on_request(self):
-        fifo = STACKS["FIFO"] | {"ReachesSqs": "true"}
+        fifo = STACKS["FIFO"] | {"ReachesSqs": "true", "FifoPriority": "progress"}
         for parameters, expected in (fifo, None), (fifo | {"PoisonRetrySeconds": "5"}, "5"):
             self.assertEqual(refusals(parameters), [])
             found = resources(parameters)
@@ -449,19 +449,33 @@ class Timeouts(unittest.TestCase):
                 # Otherwise a message expires before it is a dead letter.
                 self.assertLess(made["VisibilityTimeout"] * made["RedrivePolicy"]["maxReceiveCount"], made["MessageRetentionPeriod"])
 
+    def test_a_failing_message_blocks_its_fifo_group_for_four_days_with_every_timeout(self):
+        for timeout in source()["Parameters"]["FunctionTimeout"]["AllowedValues"]:
+            queue = resources(STACKS["FIFO"] | {"FunctionTimeout": timeout})["FifoQueue"]["Properties"]
+            receives = queue["RedrivePolicy"]["maxReceiveCount"]
+            self.assertIn(receives, range(22, 1001, 2), timeout)
+            self.assertTrue(4 * DAY <= (receives - 1) * queue["VisibilityTimeout"] < 4.5 * DAY, timeout)
+
+    def test_progress_changes_only_the_receive_count(self):
+        expected = resources(STACKS["FIFO"])
+        expected["FifoQueue"]["Properties"]["RedrivePolicy"]["maxReceiveCount"] = 22
+        self.assertEqual(resources(STACKS["FIFO"] | {"FifoPriority": "progress"}), expected)
+
 
 class Retention(unittest.TestCase):
     def test_a_retention_is_accepted_exactly_if_keys_outlive_their_messages(self):
         for queue, dlq_days, days in itertools.product(("standard", "fifo", QUEUE), (10, 14), range(32)):
             parameters = {"SourceQueue": queue, "DeadLetterRetentionDays": str(dlq_days), "KeyRetentionDays": str(days)}
-            minimum = 28 if queue == QUEUE else 4 + dlq_days
+            minimum = 4 + dlq_days if queue == "standard" else 28
             self.assertEqual(not refusals(DATABASE_OUTPUTS | parameters), days >= minimum, parameters)
 
     def test_the_queues_and_functions_get_the_chosen_retention(self):
         for queue, days, dlq_days, keys, lifetime, queue_days in [
             ("standard", "14", "10", "14d", "14d", [4, 10]),
-            ("fifo", "14", "10", "14d", "14d", [4, 10]),
-            ("fifo", "60", "14", "60d", "18d", [4, 14]),
+            ("fifo", "28", "10", "28d", "28d", [10, 14]),
+            ("fifo", "60", "14", "60d", "28d", [14, 14]),
+            ("fifo", "", "14", default("keyRetention", "fifo"), default("queueLifetime", "fifo"), [14, 14]),
+            (f"{QUEUE}.fifo", "", "14", "42d", "28d", []),
             (QUEUE, "60", "10", "60d", "18d", []),
         ]:
             with self.subTest(queue=queue, days=days):
@@ -505,7 +519,8 @@ class Refusals(unittest.TestCase, Refusing):
             (usual | {"DatabaseUrl": "postgres://u:p@h/d"}, "both set"),
             ({"DatabaseUrl": "mysql://h/d"}, "postgres://"),
             (usual | {"ReachesSqs": "true", "PoisonRetrySeconds": "0.5"}, "a whole number of seconds"),
-            *((usual | {"KeyRetentionDays": days}, "a whole number of days") for days in ("14.0", "014", "60d", "")),
+            *((usual | {"KeyRetentionDays": days}, "a whole number of days") for days in ("14.0", "014", "60d", " ")),
+            (usual | {"SourceQueue": "fifo", "KeyRetentionDays": "18"}, "KeyRetentionDays to 28 or more"),
             (usual | {"KeyRetentionDays": "14"}, "DeadLetterRetentionDays to 10"),
             (usual | {"AlarmTopicArn": "alarms"}, "SNS topic"),
             (usual | {"AlarmTopicArn": ""}, "or to none"),

@@ -11,7 +11,7 @@ const { mayBeTheSame, schemaOf } = require('./database');
 const { network, wayToDynamoDB } = require('./network-checks');
 const { known, numberOf, propertyOf, resourceOf, unqualified, variablesOf } = require('./resource');
 const { show } = require('./retention');
-const { queueRetention, visibilityTimeout } = require('./source');
+const { DAY, queueRetention, visibilityTimeout } = require('./source');
 const { topicKey } = require('./topic');
 const { batchItemFailures } = require('./variables');
 
@@ -41,7 +41,7 @@ const CODES = /** @type {const} */ ([
   'consumer-assumed', 'database-assumed', 'retention-assumed', 'shared-name', 'other-schema', 'other-database', 'time-ordered',
   'rights-not-granted', 'database-unreachable', 'no-way-out', 'no-alarm-topic', 'metrics-dropped', 'queue-not-watched', 'dead-letters-not-watched',
   'visibility-too-short', 'visibility-short', 'no-dead-letter-queue', 'few-receives', 'deleted-before-dead-letter', 'polls-throttled', 'not-checked',
-  'alarm-topic-closed', 'no-iam-login',
+  'alarm-topic-closed', 'no-iam-login', 'fifo-group-overtaken',
 ]);
 
 /** AWS advises so many receives, and so many of the function's timeouts as the visibility timeout. */
@@ -79,7 +79,7 @@ function checkOnDynamoDB(scope, deployment) {
  * @type {<D extends Deployment>(scope: Construct, deployment: D, ofStore: ((deployment: D, scope: Construct) => Iterable<Finding>)[]) => string[]}
  */
 function report(scope, deployment, ofStore) {
-  const rules = [keys, ...ofStore, role, batchItemFailures, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
+  const rules = [keys, ...ofStore, role, batchItemFailures, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, groupOrder, throttling] : [])];
   /** @type {{ code?: string, error?: string, warning?: string, unknown?: string }[]} */
   const findings = rules.flatMap((rule) => [...rule(deployment, scope)]);
   const unknown = findings.flatMap((it) => it.unknown ?? []);
@@ -259,6 +259,24 @@ function* receives({ source: { queue } }) {
       'before it reaches the dead-letter queue. Increase retentionPeriod, or lower maxReceiveCount.';
     yield { code: 'deleted-before-dead-letter', error };
   }
+}
+
+/**
+ * A consumer with the poison retry has chosen progress over order. `receives` reports the values that are unknown.
+ * @type {Rule}
+ */
+function* groupOrder({ props, source: { kind, queue } }) {
+  if (kind !== 'fifo' || variablesOf(unqualified(props.function)).LAMBDA_INBOX_POISON_RETRY_S) return;
+  const count = known(propertyOf(queue, 'RedrivePolicy')?.maxReceiveCount);
+  const hidden = visibilityTimeout(queue);
+  if (count === undefined || hidden === undefined || count * hidden >= DAY) return;
+  const longer = Math.max(hidden, defaults.fifoVisibilityTimeout);
+  const receivesAdvised = 2 * Math.ceil((defaults.fifoMaxReceiveCount * defaults.fifoVisibilityTimeout) / (2 * longer));
+  const warning =
+    `A failing message moves to the dead-letter queue after ${Math.round((count * hidden) / 60)} minutes, and its FIFO group then continues ` +
+    `without it. To keep the order for four days, give the queue a maxReceiveCount of ${receivesAdvised}, a visibilityTimeout of ${longer} s ` +
+    "and a retentionPeriod of 14 days. If progress matters more than order, set accept: ['fifo-group-overtaken'].";
+  yield { code: 'fifo-group-overtaken', warning };
 }
 
 /** @type {Rule} */

@@ -56,7 +56,7 @@ export interface InboxConsumerProps {
   /**
    * Retries a poison or mismatched message after this many seconds, so that it reaches the dead-letter queue sooner and without the rest
    * of its FIFO group. It sets the function's `LAMBDA_INBOX_POISON_RETRY_S`. The function needs a network route to SQS, and in Node and
-   * Python its inbox needs the `sqs` option.
+   * Python its inbox needs the `sqs` option. Use it with a `maxReceiveCount` of 22, also on a FIFO queue.
    * @default - such a message is retried after the visibility timeout
    */
   readonly poisonRetrySeconds?: number;
@@ -64,7 +64,8 @@ export interface InboxConsumerProps {
   /**
    * How long keys are kept. It must be known at synth time, and at least as long as `sourceRetention`. Constructs that share a consumer
    * name must use the same value, which synth can check only within one app.
-   * @default - 28 days, or `sourceRetention` if that is longer
+   * @default - 28 days, or `sourceRetention` if that is longer. On a FIFO queue, the queue's retention is added to `sourceRetention`,
+   * which allows for one redrive.
    */
   readonly retention?: Duration;
   /**

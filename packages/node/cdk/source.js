@@ -88,4 +88,4 @@ const queueRetention = (queue) => numberOf(queue, 'MessageRetentionPeriod', 4 * 
 /** @type {(queue: Source['queue']) => number | undefined} */
 const visibilityTimeout = (queue) => numberOf(queue, 'VisibilityTimeout', 30);
 
-module.exports = { DAY, queueRetention, sourceOf, visibilityTimeout };
+module.exports = { DAY, QUEUE_RETENTION_MAX, queueRetention, sourceOf, visibilityTimeout };

@@ -104,6 +104,17 @@ class Add(Case):
         printed, _ = self.add(re.sub("RedrivePolicy.*", "FifoQueue: True", SOUND))
         self.assertRegex(printed, r"(?s)!GetAtt ParcelsDeadLetters.Arn.*  ParcelsDeadLetters:\n    Type: AWS::SQS::Queue.*FifoQueue: true")
 
+    def test_a_fifo_queue_gets_four_days_of_receives_and_keys_that_outlive_a_redrive(self):
+        printed, files = self.add(SOUND.replace("VisibilityTimeout: 1200", "FifoQueue: true"))
+        self.assertRegex(printed, r"VisibilityTimeout: 360\s+MessageRetentionPeriod: 1209600\s+RedrivePolicy:\s+maxReceiveCount: 1000\n")
+        self.assertIn("SourceRetention: 28d\n        KeyRetention: 42d", printed)
+        self.assertIn("EvaluationPeriods: 4 #", files["inbox/alarms.yaml"])
+
+        slow = SOUND.replace("VisibilityTimeout: 1200", "FifoQueue: true\n            VisibilityTimeout: 5410")
+        self.assertRegex(self.add(slow)[0], r"Properties:\s+MessageRetentionPeriod: 1209600\s+RedrivePolicy:\s+maxReceiveCount: 68\n")
+        sound = slow.replace('"30"', "68").replace("5410", "5410\n            MessageRetentionPeriod: 1209600")
+        self.assertNotIn("Merge these lines too", self.add(sound)[0])
+
     def test_each_sqs_mapping_of_the_chosen_function_gets_the_flag(self):
         function = {"Type": "AWS::Serverless::Function", "Properties": {"Runtime": "provided.al2023", "Role": "arn:aws:iam::1:role/own"}}
         resources = {

@@ -11,6 +11,8 @@ const { entries, hasType, reference, value, withoutComments } = require('./outli
 const LANGUAGES = { nodejs: 'typescript', python: 'python', provided: 'rust' };
 /** In seconds. SQS keeps messages for four days by default. */
 const [DEFAULT_RETENTION, LONGEST_RETENTION] = [345_600, 1_209_600];
+/** A failing message blocks its FIFO group for just over four days. SQS allows 1,000 receives, so each must take at least 360 seconds. */
+const FIFO_WAIT = 360_000;
 
 /** @type {(template: string, chosen: string | undefined, destinations: string[]) => Description} */
 function describeConsumer(template, chosen, destinations) {
@@ -64,20 +66,26 @@ function describeQueue(resources, name, advisedVisibility) {
   const dlqName = lacksDlq ? `${name}DeadLetters` : reference(queue, 'deadLetterTargetArn');
   const dlq = resources.get(dlqName) ?? '';
   const hasLocalDlq = lacksDlq || hasType(dlq, 'AWS::SQS::Queue');
-  const needed = Math.max(190, advisedVisibility);
+  const isFifo = value(queue, 'FifoQueue').toLowerCase() === 'true';
+  const needed = Math.max(isFifo ? 360 : 190, advisedVisibility);
+  const visibility = Math.max(needed, number(queue, 'VisibilityTimeout', 0));
+  // The count must be even.
+  const receives = isFifo ? 2 * Math.ceil(FIFO_WAIT / (2 * visibility)) : 22;
   const facts = {
-    [value(queue, 'FifoQueue').toLowerCase() === 'true' ? 'fifo' : 'sqs']: true,
+    [isFifo ? 'fifo' : 'sqs']: true,
     'external-queue': !isLocal,
     'external-dlq': !hasLocalDlq,
     'no-dlq': lacksDlq,
     'short-visibility': isLocal && isBelow(queue, 'VisibilityTimeout', 30, needed),
-    'few-receives': lacksDlq || isBelow(queue, 'maxReceiveCount', 22, 22),
+    'short-retention': isFifo && isBelow(queue, 'MessageRetentionPeriod', DEFAULT_RETENTION, LONGEST_RETENTION),
+    'few-receives': lacksDlq || isBelow(queue, 'maxReceiveCount', receives, receives),
     'short-dlq': hasLocalDlq && isBelow(dlq, 'MessageRetentionPeriod', DEFAULT_RETENTION, LONGEST_RETENTION),
-    'long-retention': !(isLocal && isBelow(queue, 'MessageRetentionPeriod', DEFAULT_RETENTION, DEFAULT_RETENTION + 1)),
+    'long-retention': isFifo || !(isLocal && isBelow(queue, 'MessageRetentionPeriod', DEFAULT_RETENTION, DEFAULT_RETENTION + 1)),
   };
   // Two alarms must look back over three visibility timeouts. Their period is 300 seconds, and CloudWatch allows a day.
-  const periods = Math.min(288, Math.max(3, Math.ceil(Math.max(needed, number(queue, 'VisibilityTimeout', 0)) / 100)));
-  return { words: trueWords(facts), values: { queue: name, dlq: dlqName, visibility: `${needed}`, periods: `${periods}` } };
+  const periods = Math.min(288, Math.max(3, Math.ceil(visibility / 100)));
+  const values = { queue: name, dlq: dlqName, visibility: `${needed}`, receives: `${receives}`, periods: `${periods}` };
+  return { words: trueWords(facts), values };
 }
 
 /**

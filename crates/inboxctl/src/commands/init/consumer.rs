@@ -8,6 +8,9 @@ const QUEUE: &str = "AWS::SQS::Queue";
 /// SQS keeps messages for four days by default.
 const DEFAULT_RETENTION_S: u64 = 345_600;
 const LONGEST_RETENTION_S: u64 = 1_209_600;
+/// A failing message blocks its FIFO group for just over four days. SQS allows 1,000 receives,
+/// so the visibility timeout must be at least 360 seconds.
+const FIFO_WAIT_S: u64 = 360_000;
 
 type Description = (Vec<&'static str>, StringMap);
 
@@ -112,7 +115,13 @@ fn describe_queue(resources: &Entries, name: &str, advised_visibility: u64) -> D
     let dlq = resources.text(&dlq_name);
     let has_local_dlq = lacks_dlq || has_type(dlq, QUEUE);
     let is_fifo = value(queue, "FifoQueue").eq_ignore_ascii_case("true");
-    let needed = advised_visibility.max(190);
+    let needed = advised_visibility.max(if is_fifo { 360 } else { 190 });
+    let visibility = needed.max(number(queue, "VisibilityTimeout", 0));
+    // The count must be even.
+    let receives = match is_fifo {
+        true => 2 * FIFO_WAIT_S.div_ceil(2 * visibility),
+        false => 22,
+    };
     let retains_less =
         |text, limit| is_below(text, "MessageRetentionPeriod", DEFAULT_RETENTION_S, limit);
     let tags = true_tags([
@@ -125,8 +134,12 @@ fn describe_queue(resources: &Entries, name: &str, advised_visibility: u64) -> D
             is_local && is_below(queue, "VisibilityTimeout", 30, needed),
         ),
         (
+            "short-retention",
+            is_fifo && retains_less(queue, LONGEST_RETENTION_S),
+        ),
+        (
             "few-receives",
-            lacks_dlq || is_below(queue, "maxReceiveCount", 22, 22),
+            lacks_dlq || is_below(queue, "maxReceiveCount", receives, receives),
         ),
         (
             "short-dlq",
@@ -134,17 +147,17 @@ fn describe_queue(resources: &Entries, name: &str, advised_visibility: u64) -> D
         ),
         (
             "long-retention",
-            !(is_local && retains_less(queue, DEFAULT_RETENTION_S + 1)),
+            is_fifo || !(is_local && retains_less(queue, DEFAULT_RETENTION_S + 1)),
         ),
     ]);
     // Two alarms must look back over three visibility timeouts. Their period is 300 seconds, and
     // CloudWatch allows a day.
-    let visibility = needed.max(number(queue, "VisibilityTimeout", 0));
     let periods = visibility.div_ceil(100).clamp(3, 288);
     let values = StringMap::from([
         ("queue".into(), name.to_owned()),
         ("dlq".into(), dlq_name.clone()),
         ("visibility".into(), needed.to_string()),
+        ("receives".into(), receives.to_string()),
         ("periods".into(), periods.to_string()),
     ]);
     (tags.collect(), values)

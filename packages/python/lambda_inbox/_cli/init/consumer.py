@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 
 from .mappings import find_mappings, missing_lines
@@ -10,6 +11,8 @@ from .outline import entries, has_type, reference, value, without_comments
 LANGUAGES = {"nodejs": "typescript", "python": "python", "provided": "rust"}
 # In seconds. SQS keeps messages for four days by default.
 DEFAULT_RETENTION, LONGEST_RETENTION = 345_600, 1_209_600
+# A failing message blocks its FIFO group for just over four days. SQS allows 1,000 receives, so each must take at least 360 seconds.
+FIFO_WAIT = 360_000
 
 
 def describe_consumer(template: str, function: str | None, destinations: list[str]) -> tuple[set[str], dict[str, str]]:
@@ -59,20 +62,26 @@ def _describe_queue(resources: dict[str, str], name: str, advised_visibility: in
     dlq_name = f"{name}DeadLetters" if lacks_dlq else reference(queue, "deadLetterTargetArn")
     dlq = resources.get(dlq_name, "")
     has_local_dlq = lacks_dlq or has_type(dlq, "AWS::SQS::Queue")
-    needed = max(190, advised_visibility)
+    is_fifo = value(queue, "FifoQueue").lower() == "true"
+    needed = max(360 if is_fifo else 190, advised_visibility)
+    visibility = max(needed, _number(queue, "VisibilityTimeout", 0))
+    # The count must be even.
+    receives = 2 * math.ceil(FIFO_WAIT / (2 * visibility)) if is_fifo else 22
+    retains_default_or_less = is_local and _is_below(queue, "MessageRetentionPeriod", DEFAULT_RETENTION, DEFAULT_RETENTION + 1)
     facts = {
-        "fifo" if value(queue, "FifoQueue").lower() == "true" else "sqs": True,
+        "fifo" if is_fifo else "sqs": True,
         "external-queue": not is_local,
         "external-dlq": not has_local_dlq,
         "no-dlq": lacks_dlq,
         "short-visibility": is_local and _is_below(queue, "VisibilityTimeout", 30, needed),
-        "few-receives": lacks_dlq or _is_below(queue, "maxReceiveCount", 22, 22),
+        "short-retention": is_fifo and _is_below(queue, "MessageRetentionPeriod", DEFAULT_RETENTION, LONGEST_RETENTION),
+        "few-receives": lacks_dlq or _is_below(queue, "maxReceiveCount", receives, receives),
         "short-dlq": has_local_dlq and _is_below(dlq, "MessageRetentionPeriod", DEFAULT_RETENTION, LONGEST_RETENTION),
-        "long-retention": not (is_local and _is_below(queue, "MessageRetentionPeriod", DEFAULT_RETENTION, DEFAULT_RETENTION + 1)),
+        "long-retention": is_fifo or not retains_default_or_less,
     }
     # Two alarms must look back over three visibility timeouts. Their period is 300 seconds, and CloudWatch allows a day.
-    periods = min(288, max(3, -(-max(needed, _number(queue, "VisibilityTimeout", 0)) // 100)))
-    values = {"queue": name, "dlq": dlq_name, "visibility": str(needed), "periods": str(periods)}
+    periods = min(288, max(3, math.ceil(visibility / 100)))
+    values = {"queue": name, "dlq": dlq_name, "visibility": str(needed), "receives": str(receives), "periods": str(periods)}
     return {word for word, is_true in facts.items() if is_true}, values
 
 
