@@ -37,7 +37,7 @@ class Operate(Case):
 
     def test_a_fifo_queue_keeps_its_order_after_an_outage(self):
         project = self.generate("python", "fifo")
-        self.deploy(project)
+        self.deploy(project, FifoPriority="progress")
         engineer, consumer = self.engineer(project), self.outputs["ConsumerFunctionName"]
         project.database.query("ALTER TABLE payment ADD position bigserial")
         engineer.run(marked("pause"))
@@ -45,9 +45,8 @@ class Operate(Case):
         before = self.fifo_settings()
         keys = self.leave_a_backlog_as_an_outage_does()
         self.assertEqual(project.database.query("SELECT id FROM payment"), [(keys[0],)])
-        self.assertIn('Messages": "10"', engineer.run(marked("fifo-count-dlq")))
+        self.assertIn('Messages": "10"', engineer.run(marked("fifo-wait-for-dlq")))
         self.assertIn("mentions it", engineer.run(marked("explain"), {"order-7": keys[3]}))
-        engineer.run(marked("fifo-start"))
 
         for command in marked("fifo-prepare"), marked("fifo-add-policy"), marked("fifo-add-mapping"):
             engineer.run(command)
@@ -56,15 +55,31 @@ class Operate(Case):
         engineer.run(marked("fifo-delete-mapping"))
         self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run(marked("fifo-list-mappings")))
         engineer.run(marked("fifo-delete-policy"))
-        engineer.run(marked("fifo-restore-policy"))
-        engineer.run(marked("fifo-resume"))
-        self.wait_for(consumer, "An empty queue", lambda: engineer.run(marked("fifo-wait-for-queue")).count('"0"') == 2)
-        engineer.run(marked("fifo-check-policy"))
-        self.assertEqual(json.loads(engineer.run(marked("fifo-count-outcomes"))), {"processed": 14, "duplicates": 1})
+        report = json.loads(project.run(f"'{project.inboxctl}' doctor --json {consumer}", check=False))
+        (fix,) = (finding["fix"] for finding in report["findings"] if finding["code"] == "fifo-group-overtaken")
+        engineer.run(fix)
+        engineer.run(marked("resume"))
+        self.wait_for(consumer, "An empty queue", lambda: is_empty(self.arn("QueueUrl")))
 
         self.assertEqual([key for (key,) in project.database.query("SELECT id FROM payment ORDER BY position")], keys)
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
-        self.assertEqual(self.fifo_settings(), before)
+        self.assertEqual(self.fifo_settings(), before | {"receives": 1000})
+
+    def test_a_blocked_fifo_group_is_explained_and_released(self):
+        project = self.generate("rust", "fifo")
+        self.deploy(project)
+        engineer, consumer, query = self.engineer(project), self.outputs["ConsumerFunctionName"], project.database.query
+        # With the deployed timeout, 22 receives would take over two hours.
+        aws("sqs").set_queue_attributes(QueueUrl=self.outputs["QueueUrl"], Attributes={"VisibilityTimeout": "1"})
+        query("ALTER TABLE payment ADD CONSTRAINT never_this_one CHECK (id <> 'p-1')")
+        for key in "p-1", "p-2":
+            send_to_queue(self.arn("QueueUrl"), key)
+        self.wait_for(consumer, "22 receives", lambda: query("SELECT FROM lambda_inbox.inbox_failure WHERE receive_count >= 22"))
+
+        self.assertRegex(engineer.run(marked("fifo-causes")), r"(?s)1 failed: .*never_this_one.*groups: ann \(1\)")
+        self.assertEqual(query("SELECT id FROM payment"), [])
+        self.assertRegex(engineer.run(marked("fifo-release"), {"$via": "$via --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
+        self.assertEqual((query("SELECT id FROM payment"), self.fifo_settings()["receives"]), ([("p-2",)], 1000))
 
     def leave_a_backlog_as_an_outage_does(self) -> list[str]:
         """Ten payments reach the DLQ, although the first has committed. The next has used up its receives, and four more wait.

@@ -20,6 +20,7 @@ mod poll;
 mod poll_duties;
 mod prune;
 mod redrive;
+mod release;
 mod saga;
 mod stack;
 mod throttled;

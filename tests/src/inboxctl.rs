@@ -16,12 +16,21 @@ pub async fn inboxctl(arguments: &[&str]) -> Value {
 
 /// Runs a command with additional environment variables.
 pub async fn run_inboxctl(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
+    let mut command = inboxctl_command(arguments);
+    command.envs(variables.iter().copied());
+    let output = tokio::task::spawn_blocking(move || command.output()).await;
+    output.expect("no panic").expect("inboxctl starts")
+}
+
+/// Returns a command that has not been started yet.
+pub fn inboxctl_command(arguments: &[&str]) -> Command {
     let folder = std::env::var_os("LAMBDA_INBOX_FUNCTIONS");
     let folder = folder.expect("LAMBDA_INBOX_FUNCTIONS is not set");
     let mut command = Command::new(Path::new(&folder).join("inboxctl"));
     // The database is the function's affair.
-    command.env_remove("DATABASE_URL").stdin(Stdio::null());
-    command.args(arguments).envs(variables.iter().copied());
-    let output = tokio::task::spawn_blocking(move || command.output()).await;
-    output.expect("no panic").expect("inboxctl starts")
+    command
+        .env_remove("DATABASE_URL")
+        .stdin(Stdio::null())
+        .args(arguments);
+    command
 }

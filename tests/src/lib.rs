@@ -36,7 +36,7 @@ mod world;
 
 pub use emulator::Emulator;
 pub use function::{Function, FunctionBuilder};
-pub use inboxctl::{inboxctl, run_inboxctl};
+pub use inboxctl::{inboxctl, inboxctl_command, run_inboxctl};
 pub use process::{NEVER, NONE, assert_small, binary, failures, killed_at, local_function, logged};
 pub use program::Program;
 pub use queue::{Queue, QueueSettings};

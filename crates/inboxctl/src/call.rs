@@ -89,6 +89,7 @@ calls! {
     inspect::FailuresRequest, FunctionKind::Operate("failures") => inspect::Failures;
     inspect::Forget, FunctionKind::Operate("forget") => inspect::Forgotten;
     redrive::Lookup, FunctionKind::Operate("lookup") => redrive::LookupAnswer;
+    redrive::CausesRequest, FunctionKind::Operate("causes") => redrive::LoggedCauses;
     functions::Reopen, FunctionKind::Operate("reopen") => functions::Reopened;
     functions::Relay, FunctionKind::Operate("relay") => functions::RelayAnswer;
     functions::OutboxCommand, FunctionKind::Operate("outbox") => functions::OutboxAnswer;
@@ -100,8 +101,8 @@ calls! {
 }
 
 /// The commands that `--function` runs in the operate function.
-const OPERATE_COMMANDS: [&str; 8] = [
-    "calls", "explain", "failures", "outbox", "parked", "redrive", "relay", "status",
+const OPERATE_COMMANDS: [&str; 9] = [
+    "calls", "causes", "explain", "failures", "outbox", "parked", "redrive", "relay", "status",
 ];
 
 impl Common {

@@ -5,9 +5,11 @@ use crate::call::{Common, Error, has_database};
 use crate::commands::init::Init;
 use crate::commands::init::add::Add;
 use crate::commands::key::KeyCommand;
+use crate::commands::release::Release;
 use crate::commands::sandbox::Sandbox;
 use crate::commands::{
-    calls, explain, failures, forget, migrate, outbox, parked, prune, redrive, reopen, status,
+    calls, causes, explain, failures, forget, migrate, outbox, parked, prune, redrive, reopen,
+    status,
 };
 use crate::doctor::Doctor;
 use crate::ui::Ui;
@@ -17,7 +19,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
-use lambda_inbox_functions::redrive::Redrive;
+use lambda_inbox_functions::redrive::{CausesRequest, Redrive};
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
 use lambda_inbox_store::{citus_script, migration_script};
 use std::process::ExitCode;
@@ -80,8 +82,8 @@ impl Cli {
                     ("verify", "function") => Some(visible.help(
                         "The optional lambda-inbox-operate function (not the consumer), which is used to check the database",
                     )),
-                    ("redrive", "function") => Some(visible.help(
-                        "Read the database through this operate function; this machine still moves the messages",
+                    ("redrive" | "release", "function") => Some(visible.help(
+                        "Read the database through this operate function; this machine still calls SQS",
                     )),
                     _ => Some(visible),
                 }
@@ -121,6 +123,10 @@ pub(crate) enum Command {
     /// List the messages that failed, and why
     #[command(after_help = failures::HELP)]
     Failures(FailuresRequest),
+    /// Show why unprocessed messages are failing, with their tenants and FIFO groups
+    #[command(after_help = causes::HELP)]
+    Causes(CausesRequest),
+    Release(Release),
     /// Delete a message's key, so that it can be processed again
     #[command(after_help = redis::insert_before_examples(forget::HELP, redis::UNSUPPORTED_HELP))]
     Forget {
@@ -239,6 +245,8 @@ impl Command {
             } => explain::run(common, command, source, queue, show_body).await,
             Self::Status { watch } => status::run(common, watch).await,
             Self::Failures(command) => failures::run(common, command).await,
+            Self::Causes(command) => causes::run(common, command).await,
+            Self::Release(command) => Box::pin(command.run(common)).await,
             Self::Forget { command, yes } => forget::run(common, command, yes).await,
             Self::Redrive {
                 command,
@@ -291,6 +299,7 @@ impl Command {
             | Self::Add(_)
             | Self::Sandbox(_)
             | Self::Redrive { .. }
+            | Self::Release(_)
             | Self::Completions { .. } => {}
             Self::Explain { .. } | Self::Forget { .. }
                 if dynamodb::table_name(common).is_some() => {}
@@ -300,6 +309,7 @@ impl Command {
             | Self::Explain { .. }
             | Self::Status { .. }
             | Self::Failures(_)
+            | Self::Causes(_)
             | Self::Forget { .. }
             | Self::Reopen { .. }
             | Self::Prune { .. }

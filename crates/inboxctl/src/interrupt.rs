@@ -1,4 +1,4 @@
-//! Lets a redrive make its messages visible again when the user presses Ctrl-C.
+//! Lets a command undo its temporary changes to a queue when the user presses Ctrl-C.
 
 use std::sync::LazyLock;
 use tokio::sync::watch::{Receiver, Sender};
@@ -17,11 +17,33 @@ pub(crate) fn subscribe() -> Receiver<bool> {
     SENDER.subscribe()
 }
 
+/// Returns a future that completes if the process is asked to terminate, or its terminal is closed.
+/// From this call on, neither ends the process.
+#[cfg(unix)]
+pub(crate) fn termination() -> std::io::Result<impl Future<Output = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = hangup.recv() => {}
+        }
+    })
+}
+
+/// Returns a future that completes if the console is closed.
+#[cfg(windows)]
+pub(crate) fn termination() -> std::io::Result<impl Future<Output = ()>> {
+    let mut close = tokio::signal::windows::ctrl_close()?;
+    Ok(async move { _ = close.recv().await })
+}
+
 async fn listen(sender: Sender<bool>) {
     while tokio::signal::ctrl_c().await.is_ok() {
         if sender.is_closed() || sender.send_replace(true) {
             std::process::exit(EXIT_INTERRUPTED.into());
         }
-        eprintln!("Making the messages visible again. To quit at once, press Ctrl-C again.");
+        eprintln!("Cleaning up. To quit at once, press Ctrl-C again.");
     }
 }

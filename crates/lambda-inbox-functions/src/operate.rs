@@ -13,7 +13,7 @@ use crate::inspect::{
 use crate::outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, outbox, relay};
 use crate::overview::{Overview, overview};
 use crate::parked::{ParkedAnswer, ParkedCommand, parked};
-use crate::redrive::{Lookup, LookupAnswer, look_up};
+use crate::redrive::{CausesRequest, LoggedCauses, Lookup, LookupAnswer, logged_causes, look_up};
 use crate::reopen::{Reopen, Reopened, reopen};
 use crate::time_left::work_deadline;
 use lambda_runtime::LambdaEvent;
@@ -30,6 +30,7 @@ enum Command {
     Explain(Explain),
     Status(StatusRequest),
     Failures(FailuresRequest),
+    Causes(CausesRequest),
     Forget(Forget),
     Examine(Examine),
     Reopen(Reopen),
@@ -56,6 +57,9 @@ pub enum OperateAnswer {
     Status(Status),
     /// The messages that have failed.
     Failures(Failures),
+    /// Data for `inboxctl causes`. This variant is not stable.
+    #[doc(hidden)]
+    Causes(LoggedCauses),
     /// The result of deleting a key.
     Forget(Forgotten),
     /// Facts about the database.
@@ -100,6 +104,7 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
         Command::Explain(input) => OperateAnswer::Explain(Box::new(explain(input, until).await?)),
         Command::Status(input) => OperateAnswer::Status(status(input, until).await?),
         Command::Failures(input) => OperateAnswer::Failures(failures(input, until).await?),
+        Command::Causes(input) => OperateAnswer::Causes(logged_causes(input, until).await?),
         Command::Forget(input) => OperateAnswer::Forget(forget(input, until).await?),
         Command::Reopen(input) => OperateAnswer::Reopen(reopen(input, until).await?),
         Command::Parked(input) => OperateAnswer::Parked(parked(input, until).await?),

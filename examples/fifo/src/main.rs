@@ -27,11 +27,10 @@
 //! needs `ReportBatchItemFailures`, and the queue needs a dead-letter queue, which must also be a
 //! FIFO queue.
 //!
-//! Choose `maxReceiveCount` with care. SQS increments the receive count of every message in a
-//! batch, including those that did not run because an earlier one failed. If a valid command is
-//! always received together with a poison message, it also reaches the limit, and moves to the
-//! dead-letter queue without ever having run. This cannot happen with a batch size of 1. With a
-//! larger batch size, set `maxReceiveCount` well above the usual five, and redrive in order.
+//! Once a failing command moves to the dead-letter queue, its group continues without it. So use
+//! the settings of our templates, which hold the group for four days: a `maxReceiveCount` of 1,000,
+//! a visibility timeout of 360 seconds and a retention of 14 days. Use a batch size of 1, because
+//! SQS also counts a receive for the commands that did not run because an earlier one failed.
 
 mod account;
 

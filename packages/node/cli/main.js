@@ -53,6 +53,7 @@ const EXIT_CLOSED_PIPE = 141;
 /** The commands that only inboxctl has. */
 const OF_INBOXCTL = [
   'calls',
+  'causes',
   'doctor',
   'explain',
   'failures',
@@ -62,6 +63,7 @@ const OF_INBOXCTL = [
   'parked',
   'redrive',
   'relay',
+  'release',
   'reopen',
   'status',
   'ui',

@@ -2,6 +2,7 @@
 //! in this process or on Lambda, and print the response as text or JSON.
 
 pub(crate) mod calls;
+pub(crate) mod causes;
 pub(crate) mod explain;
 pub(crate) mod failures;
 pub(crate) mod forget;
@@ -12,6 +13,7 @@ pub(crate) mod outbox;
 pub(crate) mod parked;
 pub(crate) mod prune;
 pub(crate) mod redrive;
+pub(crate) mod release;
 pub(crate) mod reopen;
 pub(crate) mod sandbox;
 pub(crate) mod status;

@@ -8,6 +8,7 @@
 
 mod account;
 mod calls;
+mod causes;
 #[cfg(unix)]
 mod closed_pipe;
 mod doctor;

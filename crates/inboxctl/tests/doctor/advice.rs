@@ -89,6 +89,54 @@ fn the_fix_for_few_receives_is_a_longer_timeout_and_leaves_no_finding() {
 }
 
 #[test]
+fn the_fix_for_an_overtaken_fifo_group_holds_it_for_four_days_and_leaves_no_finding() {
+    let fifo = |timeout, hidden, receives, variables: &str| {
+        let text =
+            stack(timeout, hidden, receives).replace("{ Message", "{ FifoQueue: true, Message");
+        let text = before(&text, "Visibility", "FifoQueue: true");
+        let text = before(&text, "Visibility", "MessageRetentionPeriod: 1209600");
+        let declared = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true";
+        check(&before(
+            &text,
+            "Timeout",
+            &format!("Environment: {{ Variables: {{ {declared}{variables} }} }}"),
+        ))
+    };
+    for (timeout, hidden, proposed, receives) in [(20, 130, 360, 1000), (300, 1800, 1800, 200)] {
+        let said = fifo(
+            timeout,
+            hidden,
+            22,
+            ", LAMBDA_INBOX_RETRY_PAUSE_MAX_S: 30000",
+        );
+        assert_eq!(said.found(), ["warning fifo-group-overtaken"]);
+        assert_has(
+            &said.text,
+            &[
+                &format!("maxReceiveCount: {receives}\""),
+                "inboxctl release",
+            ],
+        );
+        assert_eq!(
+            said.text.contains("VisibilityTimeout: 360"),
+            hidden != proposed
+        );
+        let fixed = fifo(
+            timeout,
+            proposed,
+            receives,
+            ", LAMBDA_INBOX_RETRY_PAUSE_MAX_S: 3600",
+        );
+        assert!(fixed.found().is_empty(), "{}", fixed.text);
+    }
+    assert!(
+        fifo(20, 360, 22, ", LAMBDA_INBOX_POISON_RETRY_S: 5")
+            .found()
+            .is_empty()
+    );
+}
+
+#[test]
 fn the_fix_for_a_short_outage_never_lowers_the_receives() {
     for (timeout, hidden, receives) in [(20, 120, 22), (2, 30, 16), (2, 30, 100)] {
         let said = check(&stack(timeout, hidden, receives));

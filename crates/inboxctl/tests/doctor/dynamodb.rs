@@ -84,7 +84,10 @@ fn each_fault_of_a_template_is_found_alone() {
         (
             "FifoQueue: false",
             "FifoQueue: true",
-            &["warning keys-expire-too-early"],
+            &[
+                "warning fifo-group-overtaken",
+                "warning keys-expire-too-early",
+            ],
         ),
         ("Events:", stream, &["error dynamodb-reads-only-sqs"]),
     ] {

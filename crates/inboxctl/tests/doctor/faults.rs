@@ -103,7 +103,10 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         &[("LAMBDA_INBOX_RETENTION: 28d", "LAMBDA_INBOX_RETENTION: 3d")],
     ),
     (
-        &["error keys-pruned-too-early"],
+        &[
+            "error keys-pruned-too-early",
+            "warning fifo-group-overtaken",
+        ],
         &[
             FIFO,
             (
@@ -128,7 +131,10 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         )],
     ),
     (
-        &["note equal-bodies-are-one-message"],
+        &[
+            "warning fifo-group-overtaken",
+            "note equal-bodies-are-one-message",
+        ],
         &[
             FIFO,
             (
@@ -156,9 +162,12 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         &[("Default: 10", "Default: 1")],
     ),
     (&["error batch-refused"], &[(BATCH, "BatchSize: 100")]),
-    (&["error batch-refused"], &[FIFO, (BATCH, "BatchSize: 100")]),
     (
-        &["error batch-refused"],
+        &["error batch-refused", "warning fifo-group-overtaken"],
+        &[FIFO, (BATCH, "BatchSize: 100")],
+    ),
+    (
+        &["error batch-refused", "warning fifo-group-overtaken"],
         &[FIFO, (BATCH, "MaximumBatchingWindowInSeconds: 5")],
     ),
     (&["error no-dead-letter-queue"], &[(REDRIVE, "")]),

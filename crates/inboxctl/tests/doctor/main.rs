@@ -114,7 +114,7 @@ fn the_projects_own_template_is_healthy_with_each_kind_of_queue() {
         (
             vec![
                 "SourceQueue=fifo",
-                "KeyRetentionDays=14",
+                "KeyRetentionDays=28",
                 "DeadLetterRetentionDays=10",
             ],
             0,

@@ -1,15 +1,15 @@
-//! Groups the messages of a dry run by why they are in the DLQ.
+//! Groups messages by why they have failed.
 
 use super::keys::Known;
 use super::message::matches_fingerprint;
 use crate::reasons::group_by_reason;
 use aws_sdk_sqs::types::Message;
-use lambda_inbox_store::inspect::LastFailure;
-use serde::Serialize;
+use lambda_inbox_store::inspect::{FailedMessages, LastFailure};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What is known about a group of messages.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CauseKind {
     /// Their last failures have the same reason.
@@ -23,8 +23,8 @@ pub enum CauseKind {
     Unread,
 }
 
-/// Messages that are in the DLQ for the same reason.
-#[derive(Clone, Debug, Default, Serialize)]
+/// Messages that have failed for the same reason.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Cause {
     pub kind: CauseKind,
     /// The error, or else a description of `kind`. A word that differs between the errors is shown
@@ -34,7 +34,7 @@ pub struct Cause {
     /// The number of messages in each key scope.
     pub scopes: BTreeMap<String, u64>,
     /// The number of messages in each FIFO message group.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, u64>,
     /// When the first and the last failure happened.
     pub first_at: Option<String>,
@@ -46,7 +46,7 @@ pub struct Cause {
     pub message_ids: Vec<String>,
 }
 
-/// What a dry run remembers about a message.
+/// What is remembered about a message.
 struct Entry {
     id: String,
     group: Option<String>,
@@ -73,6 +73,24 @@ impl Causes {
             None => CauseKind::NotLookedUp,
         };
         let entries = self.0.entry(kind).or_default();
+        entries.push(Entry { id, group, failure });
+    }
+
+    /// Adds a message of which only the failure log is known.
+    pub(super) fn add_logged(&mut self, message: FailedMessages) {
+        let id = message.transport_message_id.unwrap_or_default();
+        let failure = Some(LastFailure {
+            transport_message_id: id.clone(),
+            source: message.source,
+            message_id: message.message_id,
+            outcome: message.outcome,
+            error: message.error.chars().take(500).collect(),
+            first_at: message.first_at,
+            last_at: message.last_at,
+            fingerprint: None,
+        });
+        let group = message.group_id;
+        let entries = self.0.entry(CauseKind::Failed).or_default();
         entries.push(Entry { id, group, failure });
     }
 

@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use std::time::Duration;
 
 /// The maximum number of failure log rows that one query reads.
-const ROWS_MAX: u32 = 10_000;
+pub const FAILURE_ROWS_MAX: u32 = 10_000;
 
 /// A summary of one message's failed attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,12 @@ pub struct FailedMessages {
     pub sqlstate: Option<String>,
     /// The error message of the last attempt.
     pub error: String,
+    /// The message group, if the message is from a FIFO queue.
+    #[serde(default)]
+    pub group_id: Option<String>,
+    /// How often SQS had delivered the message at the last attempt.
+    #[serde(default)]
+    pub receive_count: i32,
     /// Whether the message has since been processed. Only the keyed table is checked.
     #[serde(default)]
     pub is_processed: bool,
@@ -82,13 +88,13 @@ pub async fn failures(
     // own group. The key of a mismatch belongs to another message.
     let sql = format!(
         "SELECT consumer, source, message_id, transport_message_id, tries, {} AS first_at, {} AS last_at, outcome, \
-           sqlstate, error, outcome <> 'mismatch' AND (SELECT true FROM {inbox} AS i \
+           sqlstate, error, group_id, receive_count, outcome <> 'mismatch' AND (SELECT true FROM {inbox} AS i \
              WHERE i.message_id = f.message_id AND i.source = f.source AND i.consumer = f.consumer) IS NOT NULL AS is_processed \
          FROM (SELECT * FROM (\
            SELECT DISTINCT ON (consumer, source, name) *, count(*) OVER same AS tries, \
              min(failed_at) OVER same AS first_at \
            FROM (SELECT *, coalesce(message_id, transport_message_id, id::text) AS name FROM {table} \
-             {newest_first} LIMIT {ROWS_MAX}) AS newest \
+             {newest_first} LIMIT {FAILURE_ROWS_MAX}) AS newest \
            WHERE ?2 IS NULL OR failed_at >= now() - make_interval(secs => ?2::int8) \
            WINDOW same AS (PARTITION BY consumer, source, name) \
            ORDER BY consumer, source, name, failed_at DESC) AS message \

@@ -37,7 +37,9 @@ pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,
 };
 pub use explain::{Explanation, FailedAttempt, MessageCall, OutboxMessageStatus, explain};
-pub use failures::{FailedMessages, Failures, LastFailure, failures, last_failures};
+pub use failures::{
+    FAILURE_ROWS_MAX, FailedMessages, Failures, LastFailure, failures, last_failures,
+};
 pub use forget::{Forgotten, forget};
 pub use isolation::{IsolationDefaults, RoleIsolation};
 pub use load::Load;

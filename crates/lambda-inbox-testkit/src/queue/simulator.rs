@@ -97,6 +97,11 @@ impl Simulator {
         self.stats.expired += self.store.expire(self.now, &self.config);
     }
 
+    /// Changes the queue's `maxReceiveCount`, as `inboxctl release` does.
+    pub fn set_max_receive_count(&mut self, count: u32) {
+        self.config.max_receive_count = Some(count);
+    }
+
     /// Returns all messages in the queue, in order, whether they are visible, delayed or in flight.
     pub fn in_queue(&self) -> impl ExactSizeIterator<Item = &StoredMessage> {
         self.store.queue()

@@ -3,7 +3,7 @@
 use crate::outcome::Outcome;
 use crate::record::Record;
 use crate::sqs::QueueConfig;
-use crate::sqs::redelivery::RETRY_DELAY_MAX;
+use crate::sqs::redelivery::{BACKOFF_RECEIVES_FIFO, RETRY_DELAY_MAX};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -33,6 +33,9 @@ impl Backoff {
         let Some(verdict) = record.verdict.get() else {
             return Self::QueueDefault;
         };
+        if record.group.is_some() && record.receive_count >= BACKOFF_RECEIVES_FIFO {
+            return Self::QueueDefault;
+        }
         match (verdict.retry_delay, verdict.outcome) {
             (Some(delay), _) => Self::Fixed(delay),
             (None, Outcome::Failed) => Self::Exponential,

@@ -16,3 +16,4 @@ pub(crate) use client::SQS_UNREACHABLE;
 pub use client::{SERVICE, text};
 pub use queue::Queue;
 pub(crate) use queue::QueueCache;
+pub use redelivery::BACKOFF_RECEIVES_FIFO;

@@ -116,6 +116,13 @@ impl Queue {
         Ok(Attributes::new(&attributes.collect()))
     }
 
+    /// Replaces the queue's redrive policy with this JSON.
+    pub async fn set_redrive_policy(&self, policy: &str) -> Result<(), String> {
+        let request = self.client.set_queue_attributes().queue_url(&self.url);
+        let request = request.attributes(QueueAttributeName::RedrivePolicy, policy);
+        request.send().await.map(drop).map_err(|error| text(&error))
+    }
+
     /// Returns the queue's configuration, which is fetched on first use and cached for a few
     /// minutes.
     pub(crate) async fn config(&self) -> Result<QueueConfig, BoxError> {

@@ -10,6 +10,10 @@ use std::time::Duration;
 pub(crate) const RETRY_DELAY_MAX: Duration =
     VISIBILITY_MAX.saturating_sub(Duration::from_secs(3600));
 
+/// From this receive on, a FIFO message gets no backoff. Our FIFO queues allow up to 1,000
+/// receives, so longer delays would keep a failing message from reaching the DLQ within a week.
+pub const BACKOFF_RECEIVES_FIFO: u32 = 22;
+
 /// The valid range for both [`Redelivery::backoff_max`] and [`Redelivery::poison_delay`].
 pub(crate) const VALID_DELAYS: RangeInclusive<Duration> = Duration::from_secs(1)..=RETRY_DELAY_MAX;
 

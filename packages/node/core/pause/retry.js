@@ -8,6 +8,12 @@
 /** @import { RetrySettings } from './hide.js' */
 /** @import { Failed, Wish } from './length.js' */
 
+/**
+ * From this receive on, a FIFO message gets no backoff. Our FIFO queues allow up to 1,000 receives, so longer delays would keep a failing
+ * message from reaching the DLQ within a week.
+ */
+const BACKOFF_RECEIVES_FIFO = 22;
+
 /** See types/outbox.d.ts. */
 class RetryAfter extends Error {
   name = 'RetryAfter';
@@ -87,6 +93,7 @@ function needsPause({ record, wish }) {
 
 /** @type {(judged: Judged) => Wish} */
 function wishOf({ message, verdict: { outcome } }) {
+  if (message.group !== undefined && Number(message.record.attributes?.ApproximateReceiveCount) >= BACKOFF_RECEIVES_FIFO) return undefined;
   const { error } = message.state;
   for (let it = error, seen = new Set(); it && !seen.has(it); it = it.cause) {
     if (it instanceof RetryAfter) return it.seconds;

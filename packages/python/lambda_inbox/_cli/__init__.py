@@ -23,6 +23,7 @@ VERSION = "0.3.0"
 # The commands that only inboxctl has.
 OF_INBOXCTL = [
     "calls",
+    "causes",
     "doctor",
     "explain",
     "failures",
@@ -32,6 +33,7 @@ OF_INBOXCTL = [
     "parked",
     "redrive",
     "relay",
+    "release",
     "reopen",
     "status",
     "ui",

@@ -2,7 +2,7 @@
 
 mod report;
 
-pub(crate) use self::report::{OVERTAKEN, abbreviate, has_failed};
+pub(crate) use self::report::{OVERTAKEN, abbreviate, has_failed, print_causes};
 
 use self::report::print_text;
 use crate::call::{

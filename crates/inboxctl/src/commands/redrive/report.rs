@@ -41,7 +41,13 @@ pub(crate) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
 }
 
 pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
-    print_causes(&report.causes);
+    print_causes(&report.causes, COUNTS_MAX);
+    if report.causes.iter().any(|cause| !cause.groups.is_empty()) {
+        println!("{OVERTAKEN}");
+    }
+    if !report.causes.is_empty() {
+        print!("\n");
+    }
     let (sent_label, deleted_label) = match report.dry_run {
         true => (
             "would be redriven",
@@ -88,28 +94,29 @@ pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
     }
 }
 
-fn print_causes(causes: &[Cause]) {
+/// Prints each cause with up to `counts_max` of its scopes and groups.
+pub(crate) fn print_causes(causes: &[Cause], counts_max: usize) {
+    let print = |cause| print_cause(cause, counts_max);
     let (errors, others) =
         causes.split_at(causes.partition_point(|cause| cause.kind == CauseKind::Failed));
     let (common, rare) = errors.split_at(errors.len().min(ERRORS_MAX));
-    common.iter().for_each(print_cause);
+    common.iter().for_each(print);
     if !rare.is_empty() {
         let count: u64 = rare.iter().map(|cause| cause.count).sum();
         println!(
             "{count:>6} failed for other reasons, of which --json lists all {}",
             rare.len()
         );
+        let mut groups = BTreeMap::new();
+        for (group, count) in rare.iter().flat_map(|cause| &cause.groups) {
+            *groups.entry(group.clone()).or_default() += count;
+        }
+        print_counts("groups", &groups, counts_max);
     }
-    others.iter().for_each(print_cause);
-    if causes.iter().any(|cause| !cause.groups.is_empty()) {
-        println!("{OVERTAKEN}");
-    }
-    if !causes.is_empty() {
-        print!("\n");
-    }
+    others.iter().for_each(print);
 }
 
-fn print_cause(cause: &Cause) {
+fn print_cause(cause: &Cause, counts_max: usize) {
     let label = if cause.kind == CauseKind::Failed {
         "failed: "
     } else {
@@ -121,11 +128,9 @@ fn print_cause(cause: &Cause) {
         escape_for_terminal(&cause.reason)
     );
     if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
-        print_counts("scopes", &cause.scopes);
+        print_counts("scopes", &cause.scopes, counts_max);
     }
-    if !cause.groups.is_empty() {
-        print_counts("groups", &cause.groups);
-    }
+    print_counts("groups", &cause.groups, counts_max);
     if let Some((first, last)) = cause.first_at.as_ref().zip(cause.last_at.as_ref()) {
         print_detail(&format!(
             "from {} to {}",
@@ -146,14 +151,17 @@ fn print_cause(cause: &Cause) {
     }
 }
 
-/// Prints the names with the most messages.
-fn print_counts(label: &str, counts: &BTreeMap<String, u64>) {
+/// Prints the names with the most messages, if there are any.
+fn print_counts(label: &str, counts: &BTreeMap<String, u64>, shown: usize) {
+    if counts.is_empty() {
+        return;
+    }
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(**count));
     let names = counts
         .iter()
         .map(|(name, count)| format!("{name} ({count})"));
-    let names = abbreviate(names.collect(), COUNTS_MAX);
+    let names = abbreviate(names.collect(), shown);
     print_detail(&format!("{label}: {names}"));
 }
 

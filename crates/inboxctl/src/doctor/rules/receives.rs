@@ -6,9 +6,11 @@ use super::{Finding, Mapping, Severity, show};
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::Redrive;
 use crate::doctor::model::setting::Setting;
+use lambda_inbox::sqs::BACKOFF_RECEIVES_FIFO;
 use lambda_inbox_connect::facts::{
     RECEIVES_ADVISED, RECEIVES_MAX, RETENTION_MAX, TIMEOUTS_ADVISED, VISIBILITY_MAX,
 };
+use lambda_inbox_connect::table::POISON_RETRY_S;
 use std::time::Duration;
 
 /// Messages should survive an outage this long without moving to the DLQ.
@@ -19,6 +21,11 @@ const RECEIVES_PROPOSED_MAX: u64 = 20;
 /// The visibility timeout to propose if even [`RECEIVES_PROPOSED_MAX`] receives would be used up
 /// too soon.
 const LONG_VISIBILITY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A failing message should hold its FIFO group for at least this long.
+const HOLD_MIN: Duration = Duration::from_secs(86_400);
+/// The hold that a fix proposes, which covers a long weekend.
+const HOLD_PROPOSED: Duration = Duration::from_secs(100 * 3600);
 
 /// Reports a visibility timeout that is shorter than the longest possible invocation, or shorter
 /// than AWS recommends.
@@ -77,14 +84,16 @@ fn advised_visibility_timeout(mapping: &Mapping) -> Option<Duration> {
     Some((TIMEOUTS_ADVISED * mapping.function.timeout? + window).min(VISIBILITY_MAX))
 }
 
-/// Reports a `maxReceiveCount` that is lower than AWS recommends, or too low to survive an outage.
-/// At most one of the two is reported, because they have the same fix.
+/// Reports a `maxReceiveCount` that is lower than AWS recommends, or too low to keep a FIFO group's
+/// order or to survive an outage. At most one of these is reported, because they have the same fix.
 pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
     let redrive = mapping.queue.redrive.value()?;
     let receives = redrive.receives_max?;
     let visibility = mapping.queue.visibility_timeout;
-    let survivable_outage = visibility.and_then(|visibility| {
-        total_retry_delay(mapping, visibility, receives, SHORTEST_DELAY_QUARTERS)
+    let survivable_outage = visibility.and_then(|visibility| match should_keep_order(mapping) {
+        // A message that crashes the process gets no backoff.
+        true => visibility.checked_mul(receives.try_into().ok()?),
+        false => total_retry_delay(mapping, visibility, receives, SHORTEST_DELAY_QUARTERS),
     });
     let (severity, code, why) = if receives < RECEIVES_ADVISED {
         let severity = if receives < 3 {
@@ -95,6 +104,10 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
         let why = "A receive counts even if Lambda cannot invoke the function, as when it is throttled, so a \
                    message can move to the DLQ without being processed.";
         (severity, "few-receives", why)
+    } else if should_keep_order(mapping) && survivable_outage? < HOLD_MIN {
+        let why = "Once a failing message has moved to the DLQ, the rest of its FIFO group runs without it, out of \
+                   order. If `inboxctl release` was killed, it may have left this count too low.";
+        (Severity::Warning, "fifo-group-overtaken", why)
     } else if survivable_outage? < OUTAGE_TO_SURVIVE {
         // This is only a note, because the queue already follows AWS's recommendation.
         let why = "If a dependency of the function is down, messages should survive for an hour. With \
@@ -124,8 +137,17 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
     })
 }
 
+/// Returns whether an inbox reads this FIFO queue without the poison retry, with which a user
+/// chooses progress over order.
+fn should_keep_order(mapping: &Mapping) -> bool {
+    let poison_retry = mapping.function.environment.get(POISON_RETRY_S.name);
+    mapping.queue.is_fifo == Some(true)
+        && mapping.function.has_inbox()
+        && poison_retry == Setting::Unset
+}
+
 /// Returns a visibility timeout and a `maxReceiveCount` that let messages survive
-/// [`OUTAGE_TO_SURVIVE`].
+/// [`OUTAGE_TO_SURVIVE`], or hold their FIFO groups for [`HOLD_PROPOSED`].
 ///
 /// The count is never lower than the queue's current one, and is rounded up to an even number. The
 /// reason is that on an odd-numbered receive, the inbox may acknowledge a duplicate and return
@@ -137,6 +159,14 @@ fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
         .queue
         .visibility_timeout
         .max(advised_visibility_timeout(mapping))?;
+    if should_keep_order(mapping) {
+        let hold = HOLD_PROPOSED.as_secs();
+        let visibility = visibility_min.as_secs().max(hold / RECEIVES_MAX);
+        return Some((
+            Duration::from_secs(visibility),
+            hold.div_ceil(visibility).next_multiple_of(2),
+        ));
+    }
     let current = mapping
         .queue
         .redrive
@@ -208,7 +238,10 @@ fn total_retry_delay(
     };
     let mut total = Duration::ZERO;
     let mut delay = visibility;
-    for _ in 1..receives.min(RECEIVES_MAX) {
+    for receive in 1..receives.min(RECEIVES_MAX) {
+        if mapping.queue.is_fifo == Some(true) && receive >= BACKOFF_RECEIVES_FIFO.into() {
+            delay = visibility;
+        }
         total += (delay.min(limit) * quarters / 4).max(visibility);
         delay = delay.saturating_mul(4);
     }

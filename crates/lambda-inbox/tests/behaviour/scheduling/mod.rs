@@ -1,5 +1,6 @@
 //! How messages share an invocation's time, and the order in which they run.
 
+mod fifo_hold;
 mod fifo_order;
 mod many_stuck_messages;
 mod one_stuck_message;

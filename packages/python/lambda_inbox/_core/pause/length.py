@@ -16,6 +16,10 @@ SPREAD = 0.25
 # SQS counts its limit of 12 hours from when the message was received, so we keep an hour for that.
 PAUSE_MAX = 11 * 3600
 
+# From this receive on, a FIFO message gets no backoff. Our FIFO queues allow up to 1,000 receives, so longer delays would keep a failing
+# message from reaching the DLQ within a week.
+BACKOFF_RECEIVES_FIFO = 22
+
 # Seconds that the handler asked for, or longer each time, or None for the queue's timeout.
 Wish = Union[float, Literal["later"], None]
 
@@ -48,6 +52,8 @@ def failed_of(record: dict[str, Any], group: str | None, wish: Wish, is_poison: 
     receives, sent = str(attributes.get("ApproximateReceiveCount")), str(attributes.get("SentTimestamp"))
     earlier = int(receives) - 1 if receives.isdecimal() else 0
     age = time.time() - int(sent) / 1000 if sent.isdecimal() else 0
+    if group is not None and earlier + 1 >= BACKOFF_RECEIVES_FIFO:
+        wish = None
     return Failed(record["receiptHandle"], group, wish, max(earlier, 0), max(age, 0), is_poison)
 
 

@@ -1,0 +1,216 @@
+//! `inboxctl release`: lets the messages that block FIFO groups move to the DLQ.
+//!
+//! Only SQS can move a message there, so the command lowers the queue's `maxReceiveCount` until
+//! each blocked message has been due for another delivery.
+
+use super::causes::{NAMES_SHOWN, print_logged};
+use super::redrive::{OVERTAKEN, postgres, print_causes, run_until_done};
+use crate::call::{Common, Error, has_database, region};
+use crate::interrupt::{self, EXIT_INTERRUPTED};
+use crate::print::{self, shell_quote_if_needed};
+use crate::progress::Progress;
+use crate::prompt::ask;
+use clap::Args;
+use lambda_inbox::address::Address;
+use lambda_inbox::sqs::{BACKOFF_RECEIVES_FIFO, Queue, text};
+use lambda_inbox_functions::duration::show;
+use lambda_inbox_functions::redrive::{
+    Cause, CauseKind, CausesRequest, KeyKind, KeyStore, Redrive,
+};
+use serde_json::json;
+use std::collections::HashSet;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::sync::watch::Receiver;
+
+/// From this receive on, a FIFO message has no backoff, so it is due after one visibility timeout.
+const RECEIVES: u32 = BACKOFF_RECEIVES_FIFO;
+
+/// How long a change can take to reach all of SQS. Source: SQS API Reference, `SetQueueAttributes`.
+const PROPAGATION: Duration = Duration::from_secs(60);
+
+/// Let the messages that block FIFO groups move to the DLQ
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Use this command only for a message that can never succeed, because its group then continues without it. It releases every message that has been received 22 times, so fix any other cause first, and leave the mapping enabled.
+
+It lowers the queue's maxReceiveCount to 22 for one visibility timeout and a minute, restores the count even if it is interrupted, and lists what has moved. If the process is killed, `inboxctl doctor` reports the low count.
+
+You need sqs:GetQueueAttributes and sqs:SetQueueAttributes on the queue, and the permissions of a dry run of `inboxctl redrive`.
+
+Example:
+  inboxctl release --queue payments.fifo --consumer payments"
+)]
+pub(crate) struct Release {
+    /// The FIFO queue, by name, URL or ARN
+    #[arg(long, value_name = "QUEUE")]
+    queue: String,
+    /// The consumer that reads the queue
+    #[arg(long, value_name = "NAME")]
+    consumer: String,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Release {
+    pub(crate) async fn run(self, common: &Common) -> Result<ExitCode, Error> {
+        let name = &self.queue;
+        let queue = Queue::find(name, &region(name).await?).await;
+        let queue = queue.map_err(|error| format!("the queue {name}: {}", text(&error)))?;
+        let attributes = queue.attributes().await;
+        let attributes = attributes.map_err(|error| format!("{name}: {}", text(&error)))?;
+        let policy = attributes.dead_letter_queue.zip(attributes.receives_max);
+        let Some((dlq, receives)) = policy.filter(|_| queue.is_fifo()) else {
+            return Err(format!("{name} is not a FIFO queue with a dead-letter queue").into());
+        };
+        if receives <= RECEIVES {
+            return Err(format!(
+                "maxReceiveCount is already {receives}, so failing messages move to the DLQ by \
+                 themselves; if an earlier release was killed, run `inboxctl doctor` on the consumer"
+            )
+            .into());
+        }
+        let visibility = attributes.visibility_timeout.unwrap_or_default();
+        let wait = visibility + PROPAGATION;
+
+        self.print_preview(common, visibility).await?;
+        let question = format!("Release them? This takes {}.", show(wait));
+        if !ask(&question, self.yes)? {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let mut interrupt = interrupt::subscribe();
+        let mut scan = self.dry_run(&queue, &dlq);
+        let earlier = read_dlq(common, &scan, &interrupt).await?;
+        scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
+        let policy = |count| json!({ "deadLetterTargetArn": dlq.arn(), "maxReceiveCount": count });
+        let (lowered, original) = (policy(RECEIVES).to_string(), policy(receives).to_string());
+        if !lower_for(wait, &queue, &lowered, &original, &mut interrupt).await? {
+            eprintln!("maxReceiveCount is {receives} again. Some messages may have moved already.");
+            return Ok(EXIT_INTERRUPTED.into());
+        }
+        eprintln!("maxReceiveCount is {receives} again.");
+        print_moved(common, read_dlq(common, &scan, &interrupt).await?)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    async fn print_preview(&self, common: &Common, visibility: Duration) -> Result<(), Error> {
+        if common.json {
+            return Ok(());
+        }
+        if can_read_log(common) {
+            // Only every tenth attempt is logged, and the mapping may have been paused.
+            let since = (visibility * 11).max(Duration::from_secs(86_400));
+            let request = CausesRequest {
+                consumer: Some(self.consumer.clone()),
+                since: format!("{}s", since.as_secs()),
+                // A message can be received twice more before the count is restored.
+                fifo_receives_min: Some(RECEIVES.cast_signed() - 2),
+            };
+            let blocked = common.call(&request).await?;
+            match blocked.causes.is_empty() {
+                true => println!("No message in the failure log has had {RECEIVES} receives yet."),
+                false => println!("These groups will continue without their failed messages:"),
+            }
+            print_logged(&blocked);
+        } else {
+            println!("The groups cannot be listed without --function or DATABASE_URL.");
+        }
+        println!("A group whose message crashes the process isn't listed, but is released too.");
+        Ok(())
+    }
+
+    fn dry_run(&self, queue: &Queue, dlq: &Address) -> Redrive {
+        Redrive {
+            from: dlq.arn(),
+            to: queue.url.clone(),
+            consumer: self.consumer.clone(),
+            key: Some(KeyKind::Other),
+            dry_run: true,
+            ..Redrive::default()
+        }
+    }
+}
+
+/// Applies the `lowered` redrive policy for the time `wait`, and then restores the `original`.
+/// Returns `false` if the wait was interrupted.
+async fn lower_for(
+    wait: Duration,
+    queue: &Queue,
+    lowered: &str,
+    original: &str,
+    interrupt: &mut Receiver<bool>,
+) -> Result<bool, Error> {
+    let terminated = interrupt::termination()?;
+    if *interrupt.borrow() {
+        return Ok(false);
+    }
+    // Restore the policy even if this request fails, because SQS may still have applied it.
+    let change = queue.set_redrive_policy(lowered).await;
+    let progress = Progress::new("waiting for the blocked messages to move");
+    let is_complete = change.is_ok()
+        && tokio::select! {
+            () = tokio::time::sleep(wait) => true,
+            _ = interrupt.wait_for(|is_interrupted| *is_interrupted) => false,
+            () = terminated => false,
+        };
+    drop(progress);
+    let restored = queue.set_redrive_policy(original).await;
+    let attributes = json!({ "RedrivePolicy": original }).to_string();
+    let (url, attributes) = (
+        shell_quote_if_needed(&queue.url),
+        shell_quote_if_needed(&attributes),
+    );
+    let restore =
+        format!("aws sqs set-queue-attributes --queue-url {url} --attributes {attributes}");
+    match (change, restored) {
+        (Ok(()), Ok(())) => Ok(is_complete),
+        (Err(error), Ok(())) => {
+            Err(format!("maxReceiveCount could not be lowered: {error}").into())
+        }
+        (Err(error), _) | (_, Err(error)) => Err(format!(
+            "maxReceiveCount could not be set ({error}). If it is {RECEIVES}, failing messages are \
+             overtaken until you run:\n{restore}"
+        )
+        .into()),
+    }
+}
+
+/// Returns the messages in the DLQ that `scan` selects, by cause.
+async fn read_dlq(
+    common: &Common,
+    scan: &Redrive,
+    interrupt: &Receiver<bool>,
+) -> Result<Vec<Cause>, Error> {
+    let keys = match can_read_log(common) {
+        true => postgres(common),
+        false => KeyStore::Unavailable,
+    };
+    let _progress = Progress::new("reading the DLQ");
+    let report = run_until_done(scan, &keys, &Some(interrupt.clone()), drop).await?;
+    match report.error {
+        Some(error) => Err(format!("the DLQ could not be read: {error}").into()),
+        None => Ok(report.causes),
+    }
+}
+
+fn print_moved(common: &Common, causes: Vec<Cause>) -> Result<(), Error> {
+    if common.json {
+        return Ok(print::json(&json!({ "moved": causes }))?);
+    }
+    if causes.iter().all(|cause| cause.kind == CauseKind::Unread) {
+        println!(
+            "No new message was found in the DLQ. A message moves only if it has had {RECEIVES} \
+             receives, and the mapping is enabled."
+        );
+    } else {
+        println!("Moved to the DLQ:");
+        print_causes(&causes, NAMES_SHOWN);
+        println!("{OVERTAKEN}");
+    }
+    Ok(())
+}
+
+fn can_read_log(common: &Common) -> bool {
+    common.function.is_some() || has_database()
+}
