@@ -24,10 +24,10 @@ class Message:
 
 
 class VirtualQueue:
-    def __init__(self, is_fifo, receives_max=22, denies=False):
+    def __init__(self, is_fifo, receives_max=22, retention=345600, denies=False):
         # The packages cache a queue's attributes, so each queue has a name of its own.
         self.arn = f"arn:aws:sqs:eu-central-1:123456789012:{uuid.uuid4()}" + (".fifo" if is_fifo else "")
-        self.receives_max, self.denies = receives_max, denies
+        self.receives_max, self.retention, self.denies = receives_max, retention, denies
         self.now = 0
         self.requests = 0
         self.messages = {}
@@ -60,7 +60,8 @@ class VirtualQueue:
         self.requests += 1
         if operation == "GetQueueAttributes":
             policy = {"RedrivePolicy": json.dumps({"maxReceiveCount": self.receives_max})} if self.receives_max else {}
-            return 200, {"Attributes": {"VisibilityTimeout": str(VISIBILITY_TIMEOUT), "MessageRetentionPeriod": "345600", **policy}}
+            times = {"VisibilityTimeout": str(VISIBILITY_TIMEOUT), "MessageRetentionPeriod": str(self.retention)}
+            return 200, {"Attributes": times | policy}
         assert operation == "ChangeMessageVisibilityBatch", operation
         if self.denies:
             return 403, {"__type": "AccessDenied", "message": "not authorized"}

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 pub(crate) const HELP: &str = "Requires LAMBDA_INBOX_FAILURE_LOG=on in the consumer. Errors that differ only in a value count as one cause. Each cause lists its key scopes, such as tenants, and the FIFO groups that it blocks.
 
-A message that has since been processed is left out, unless it has no key or its key is in the time-ordered table. A message that is already in the DLQ is listed. One that only crashes the process or meets an outage is not, because its failures cannot be logged.
+A message that has since been processed is left out, unless it has no key or its key is in the time-ordered table. A message that is already in the DLQ is listed. Crashes and database outages aren't listed, because they can't be logged.
 
 Example:
   inboxctl causes --consumer payments";
@@ -26,8 +26,7 @@ pub(crate) async fn run(common: &Common, request: CausesRequest) -> Result<ExitC
     print_logged(&answer);
     if answer.causes.is_empty() && answer.is_failure_log_used {
         println!(
-            "No unprocessed message{} failed in the last {}. If the mapping was paused, or retries \
-             are over ten minutes apart, try a longer --since.",
+            "No unprocessed message{} failed in the last {}.",
             print::of_consumer(request.consumer.as_deref()),
             request.since
         );

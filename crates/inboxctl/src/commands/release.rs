@@ -24,10 +24,13 @@ use std::time::Duration;
 use tokio::sync::watch::Receiver;
 
 /// From this receive on, a FIFO message has no backoff, so it is due after one visibility timeout.
-const RECEIVES: u32 = BACKOFF_RECEIVES_FIFO;
+const LOWERED_COUNT: u32 = BACKOFF_RECEIVES_FIFO;
 
 /// How long a change can take to reach all of SQS. Source: SQS API Reference, `SetQueueAttributes`.
 const PROPAGATION: Duration = Duration::from_secs(60);
+
+const NOT_LISTED: &str = "A group whose message crashes the process or meets an outage isn't listed, but is released too. \
+    With a batch size above 1, the messages behind a failed one can move with it.";
 
 /// Let the messages that block FIFO groups move to the DLQ
 #[derive(Debug, Args)]
@@ -64,10 +67,10 @@ impl Release {
         let Some((dlq, receives)) = policy.filter(|_| queue.is_fifo()) else {
             return Err(format!("{name} is not a FIFO queue with a dead-letter queue").into());
         };
-        if receives <= RECEIVES {
+        if receives <= LOWERED_COUNT {
             return Err(format!(
                 "maxReceiveCount is already {receives}, so failing messages move to the DLQ by \
-                 themselves; if an earlier release was killed, run `inboxctl doctor` on the consumer"
+                 themselves; if an earlier `inboxctl release` was killed, run `inboxctl doctor`"
             )
             .into());
         }
@@ -82,15 +85,25 @@ impl Release {
         let mut interrupt = interrupt::subscribe();
         let mut scan = self.dry_run(&queue, &dlq);
         let earlier = read_dlq(common, &scan, &interrupt).await?;
+        let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
+        let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
         scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
         let policy = |count| json!({ "deadLetterTargetArn": dlq.arn(), "maxReceiveCount": count });
-        let (lowered, original) = (policy(RECEIVES).to_string(), policy(receives).to_string());
-        if !lower_for(wait, &queue, &lowered, &original, &mut interrupt).await? {
+        let (lowered, original) = (
+            policy(LOWERED_COUNT).to_string(),
+            policy(receives).to_string(),
+        );
+        if !lower_temporarily(wait, &queue, &lowered, &original, &mut interrupt).await? {
             eprintln!("maxReceiveCount is {receives} again. Some messages may have moved already.");
             return Ok(EXIT_INTERRUPTED.into());
         }
         eprintln!("maxReceiveCount is {receives} again.");
-        print_moved(common, read_dlq(common, &scan, &interrupt).await?)?;
+        let mut moved = read_dlq(common, &scan, &interrupt).await?;
+        for cause in moved.iter_mut().filter(|cause| is_unread(cause)) {
+            cause.count = cause.count.saturating_sub(unread_earlier);
+        }
+        moved.retain(|cause| cause.count > 0);
+        print_moved(common, &moved)?;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -100,23 +113,25 @@ impl Release {
         }
         if can_read_log(common) {
             // Only every tenth attempt is logged, and the mapping may have been paused.
-            let since = (visibility * 11).max(Duration::from_secs(86_400));
+            let since = (visibility * 11).max(Duration::from_secs(2 * 86_400));
             let request = CausesRequest {
                 consumer: Some(self.consumer.clone()),
                 since: format!("{}s", since.as_secs()),
                 // A message can be received twice more before the count is restored.
-                fifo_receives_min: Some(RECEIVES.cast_signed() - 2),
+                min_fifo_receive_count: Some(LOWERED_COUNT.cast_signed() - 2),
             };
             let blocked = common.call(&request).await?;
             match blocked.causes.is_empty() {
-                true => println!("No message in the failure log has had {RECEIVES} receives yet."),
+                true => {
+                    println!("No message in the failure log has had {LOWERED_COUNT} receives yet.")
+                }
                 false => println!("These groups will continue without their failed messages:"),
             }
             print_logged(&blocked);
         } else {
             println!("The groups cannot be listed without --function or DATABASE_URL.");
         }
-        println!("A group whose message crashes the process isn't listed, but is released too.");
+        println!("{NOT_LISTED}");
         Ok(())
     }
 
@@ -134,7 +149,7 @@ impl Release {
 
 /// Applies the `lowered` redrive policy for the time `wait`, and then restores the `original`.
 /// Returns `false` if the wait was interrupted.
-async fn lower_for(
+async fn lower_temporarily(
     wait: Duration,
     queue: &Queue,
     lowered: &str,
@@ -169,8 +184,8 @@ async fn lower_for(
             Err(format!("maxReceiveCount could not be lowered: {error}").into())
         }
         (Err(error), _) | (_, Err(error)) => Err(format!(
-            "maxReceiveCount could not be set ({error}). If it is {RECEIVES}, failing messages are \
-             overtaken until you run:\n{restore}"
+            "maxReceiveCount could not be set ({error}). If it is {LOWERED_COUNT}, FIFO groups \
+             continue without their failing messages until you run:\n{restore}"
         )
         .into()),
     }
@@ -194,21 +209,25 @@ async fn read_dlq(
     }
 }
 
-fn print_moved(common: &Common, causes: Vec<Cause>) -> Result<(), Error> {
+fn print_moved(common: &Common, causes: &[Cause]) -> Result<(), Error> {
     if common.json {
         return Ok(print::json(&json!({ "moved": causes }))?);
     }
-    if causes.iter().all(|cause| cause.kind == CauseKind::Unread) {
+    if causes.is_empty() {
         println!(
-            "No new message was found in the DLQ. A message moves only if it has had {RECEIVES} \
+            "No new message was found in the DLQ. A message moves only if it has had {LOWERED_COUNT} \
              receives, and the mapping is enabled."
         );
     } else {
         println!("Moved to the DLQ:");
-        print_causes(&causes, NAMES_SHOWN);
+        print_causes(causes, NAMES_SHOWN);
         println!("{OVERTAKEN}");
     }
     Ok(())
+}
+
+fn is_unread(cause: &Cause) -> bool {
+    cause.kind == CauseKind::Unread
 }
 
 fn can_read_log(common: &Common) -> bool {

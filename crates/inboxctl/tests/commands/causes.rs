@@ -45,10 +45,15 @@ async fn the_main_cause_comes_first_with_its_groups_and_without_processed_messag
     );
 
     world
-        .sql("UPDATE lambda_inbox.inbox_failure SET failed_at = now() - interval '3 hours'")
+        .sql("UPDATE lambda_inbox.inbox_failure SET failed_at = now() - interval '3 days'")
         .await;
-    assert!(world.line("causes").good().contains("try a longer --since"));
-    assert!(world.line("causes --since 4h").good().contains("kiosk"));
+    assert!(
+        world
+            .line("causes")
+            .good()
+            .contains("failed in the last 2d")
+    );
+    assert!(world.line("causes --since 4d").good().contains("kiosk"));
 }
 
 #[tokio::test]

@@ -52,3 +52,18 @@ async fn a_message_that_fails_again_during_the_run_goes_back_once() {
     let [first, again] = ["a", "b"].map(|id| [letter(id, "a", "orders", "g")]);
     assert_moved("orders", &[&first, &again], &["a"]).await;
 }
+
+#[tokio::test]
+async fn a_dry_run_names_no_group_of_another_queue() {
+    let sqs = sqs("0", "0").await;
+    let messages = [
+        letter("a", "a", "invoices.fifo", "theirs"),
+        letter("b", "b", "orders.fifo", "ours"),
+    ];
+    let page = mock("ReceiveMessage", json!({ "Messages": messages }));
+    page.up_to_n_times(1).with_priority(1).mount(&sqs).await;
+    let end = mock("ReceiveMessage", json!({}));
+    end.with_priority(2).mount(&sqs).await;
+    let answer = redrive(&sqs, &World::migrated().await, "orders.fifo", "--dry-run");
+    assert_eq!(answer["causes"][0]["groups"], json!({ "ours": 1 }));
+}

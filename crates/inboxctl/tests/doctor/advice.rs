@@ -102,7 +102,11 @@ fn the_fix_for_an_overtaken_fifo_group_holds_it_for_four_days_and_leaves_no_find
             &format!("Environment: {{ Variables: {{ {declared}{variables} }} }}"),
         ))
     };
-    for (timeout, hidden, proposed, receives) in [(20, 130, 360, 1000), (300, 1800, 1800, 200)] {
+    for (timeout, hidden, proposed, receives) in [
+        (20, 130, 360, 1000),
+        (300, 1800, 1800, 200),
+        (900, 6000, 6000, 60),
+    ] {
         let said = fifo(
             timeout,
             hidden,

@@ -19,7 +19,7 @@ pub enum CauseKind {
     NoRecordedFailure,
     /// The failure log was not read.
     NotLookedUp,
-    /// A FIFO queue did not return them.
+    /// SQS withheld them behind earlier messages of their FIFO group.
     Unread,
 }
 
@@ -76,7 +76,7 @@ impl Causes {
         entries.push(Entry { id, group, failure });
     }
 
-    /// Adds a message of which only the failure log is known.
+    /// Adds a message from the failure log.
     pub(super) fn add_logged(&mut self, message: FailedMessages) {
         let id = message.transport_message_id.unwrap_or_default();
         let failure = Some(LastFailure {

@@ -16,11 +16,11 @@ pub struct CausesRequest {
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
     /// Include only the messages that have failed within this period, such as 30m or 3d.
-    #[cfg_attr(feature = "clap", arg(long, value_name = "TIME", default_value = "2h"))]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "TIME", default_value = "2d"))]
     pub since: String,
-    /// If set, only FIFO messages that have been received this often are included.
+    /// Include only FIFO messages that have been received at least this many times.
     #[cfg_attr(feature = "clap", arg(skip))]
-    pub fifo_receives_min: Option<i32>,
+    pub min_fifo_receive_count: Option<i32>,
 }
 
 /// Why the messages that are still unprocessed have failed.
@@ -55,7 +55,7 @@ pub(crate) async fn logged_causes(
     for message in unprocessed {
         let is_blocking =
             |receives| message.group_id.is_some() && message.receive_count >= receives;
-        if request.fifo_receives_min.is_none_or(is_blocking) {
+        if request.min_fifo_receive_count.is_none_or(is_blocking) {
             causes.add_logged(message);
         }
     }

@@ -16,6 +16,9 @@ const GROWTH_FACTOR: u32 = 4;
 /// together are not all redelivered at once.
 const JITTER_PERCENT_MAX: u32 = 25;
 
+/// Backoff lets a FIFO message reach the DLQ by this age, because it blocks its group until then.
+const FIFO_AGE_MAX: Duration = Duration::from_secs(6 * 86_400);
+
 /// Determines how long to wait before a message is redelivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Backoff {
@@ -94,8 +97,11 @@ fn longest_safe_delay(record: &Record, queue: QueueConfig) -> Duration {
     let age = age.unwrap_or_default();
     let receives_left = receives_max.saturating_sub(record.receive_count - 1);
     let time_needed = queue.visibility_timeout.saturating_mul(receives_left);
-    let time_left = (queue.retention / 4 * 3).saturating_sub(age);
-    let spare_time = time_left.saturating_sub(time_needed);
+    let mut age_max = queue.retention / 4 * 3;
+    if record.group.is_some() {
+        age_max = age_max.min(FIFO_AGE_MAX);
+    }
+    let spare_time = age_max.saturating_sub(age).saturating_sub(time_needed);
     // A message that is already old when it first fails may have no spare time. It should still
     // back off, so allow it a quarter of its remaining retention period, divided evenly among its
     // receives.

@@ -15,6 +15,9 @@ const SPREAD = 0.25;
 /** SQS counts its limit of 12 hours from when the message was received, so we keep an hour for that. */
 const PAUSE_MAX = 11 * 3600;
 
+/** Backoff lets a FIFO message reach the DLQ by this age, because it blocks its group until then. */
+const FIFO_AGE_MAX = 6 * 86400;
+
 /**
  * Receipts, and how long to hide each message. Leaves out those for which the queue's own timeout is right.
  *
@@ -42,27 +45,28 @@ function pauses(failed, queue, backoffMax, poisonDelay) {
 }
 
 /** @type {(message: Failed, queue: Rules, max: number) => number | undefined} */
-function pauseOf({ record, wish }, queue, max) {
+function pauseOf({ record, group, wish }, queue, max) {
   const earlier = Math.max(0, Number(record.attributes?.ApproximateReceiveCount) - 1 || 0);
   if (wish === undefined || (wish === 'later' && !earlier)) return undefined;
   const grown = Math.min(queue.timeout * FACTOR ** Math.min(earlier, 16), max) * (1 - SPREAD * Math.random());
   // A shorter pause than the queue's own would turn messages into dead letters sooner.
   const wanted = wish === 'later' ? Math.max(grown, queue.timeout) : wish;
   const age = Math.max(0, (Date.now() - Number(record.attributes?.SentTimestamp)) / 1000 || 0);
-  return Math.min(wanted, longest(earlier, age, queue), PAUSE_MAX);
+  return Math.min(wanted, longest(earlier, age, group !== undefined, queue), PAUSE_MAX);
 }
 
 /**
  * SQS deletes a message at the end of the queue's retention, without a word. So a pause must leave time for the receives that make
  * it a dead letter. We keep the last quarter of the retention for people, because a dead letter of a standard queue keeps its age.
- * @type {(earlier: number, age: number, queue: Rules) => number}
+ * @type {(earlier: number, age: number, isFifo: boolean, queue: Rules) => number}
  */
-function longest(earlier, age, { timeout, retention, receivesMax }) {
+function longest(earlier, age, isFifo, { timeout, retention, receivesMax }) {
   if (!receivesMax) return PAUSE_MAX;
   const needed = timeout * Math.max(0, receivesMax - earlier);
   // A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
   const share = (retention - age) / 4 / receivesMax;
-  return Math.max((retention * 3) / 4 - age - needed, share, timeout);
+  const ageMax = Math.min((retention * 3) / 4, isFifo ? FIFO_AGE_MAX : Infinity);
+  return Math.max(ageMax - age - needed, share, timeout);
 }
 
 module.exports = { pauses };

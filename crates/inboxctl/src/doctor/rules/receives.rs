@@ -104,7 +104,7 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
         let why = "A receive counts even if Lambda cannot invoke the function, as when it is throttled, so a \
                    message can move to the DLQ without being processed.";
         (severity, "few-receives", why)
-    } else if should_keep_order(mapping) && survivable_outage? < HOLD_MIN {
+    } else if should_keep_order(mapping) && survivable_outage? < required_hold(receives) {
         let why = "Once a failing message has moved to the DLQ, the rest of its FIFO group runs without it, out of \
                    order. If `inboxctl release` was killed, it may have left this count too low.";
         (Severity::Warning, "fifo-group-overtaken", why)
@@ -135,6 +135,15 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
         why: why.to_owned(),
         fix: longer_retries_snippet(mapping, redrive),
     })
+}
+
+/// Returns how long a failing message must hold its FIFO group. The count that `inboxctl release`
+/// sets must meet the proposed hold, because it lasts over a day with a long visibility timeout.
+fn required_hold(receives: u64) -> Duration {
+    match receives == u64::from(BACKOFF_RECEIVES_FIFO) {
+        true => HOLD_PROPOSED,
+        false => HOLD_MIN,
+    }
 }
 
 /// Returns whether an inbox reads this FIFO queue without the poison retry, with which a user

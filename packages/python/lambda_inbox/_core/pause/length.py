@@ -20,6 +20,9 @@ PAUSE_MAX = 11 * 3600
 # message from reaching the DLQ within a week.
 BACKOFF_RECEIVES_FIFO = 22
 
+# Backoff lets a FIFO message reach the DLQ by this age, because it blocks its group until then.
+FIFO_AGE_MAX = 6 * 86400
+
 # Seconds that the handler asked for, or longer each time, or None for the queue's timeout.
 Wish = Union[float, Literal["later"], None]
 
@@ -100,4 +103,5 @@ def _longest(message: Failed, queue: Rules) -> float:
     needed = queue.timeout * max(queue.receives_max - message.earlier, 0)
     # A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
     share = (queue.retention - message.age) / 4 / queue.receives_max
-    return max(queue.retention * 3 / 4 - message.age - needed, share, queue.timeout)
+    age_max = min(queue.retention * 3 / 4, math.inf if message.group is None else FIFO_AGE_MAX)
+    return max(age_max - message.age - needed, share, queue.timeout)

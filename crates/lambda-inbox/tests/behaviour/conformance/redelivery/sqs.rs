@@ -16,6 +16,7 @@ pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(190);
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Queue {
     pub(super) receives_max: Option<u32>,
+    retention: u32,
     denies: bool,
 }
 
@@ -23,6 +24,7 @@ impl Default for Queue {
     fn default() -> Self {
         Self {
             receives_max: Some(22),
+            retention: 345_600,
             denies: false,
         }
     }
@@ -75,7 +77,7 @@ async fn respond(
     if headers["x-amz-target"] == "AmazonSQS.GetQueueAttributes" {
         let mut attributes = json!({
             "VisibilityTimeout": VISIBILITY_TIMEOUT.as_secs().to_string(),
-            "MessageRetentionPeriod": "345600",
+            "MessageRetentionPeriod": sqs.queue.retention.to_string(),
         });
         if let Some(count) = sqs.queue.receives_max {
             attributes["RedrivePolicy"] = json!({"maxReceiveCount": count}).to_string().into();
