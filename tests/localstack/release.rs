@@ -87,6 +87,21 @@ async fn a_fixed_cause_needs_no_command_and_only_the_released_group_is_overtaken
     }
     assert_carried_out(&mut connection, "hopeless", &[2]).await;
     assert_eq!(max_receive_count(&emulator, &queue).await, 1000);
+
+    // Without --yes, the command stops after its preview.
+    let again = [
+        "release",
+        "--queue",
+        queue.url(),
+        "--consumer",
+        "account-commands",
+    ];
+    let again = run_inboxctl(&again, &[("DATABASE_URL", &url)]).await;
+    let preview = String::from_utf8_lossy(&again.stdout);
+    assert!(
+        preview.starts_with("No message in the failure"),
+        "{again:?}"
+    );
 }
 
 #[tokio::test]

@@ -6,9 +6,7 @@ const CLOSING: [char; 10] = ['.', ',', ':', ';', '\'', '"', ')', ']', '}', '>'];
 
 /// Replaces the login and the query of each URL in `text` with `...`.
 pub(crate) fn redact_urls(text: &str) -> String {
-    // JSON without spaces would be one word, and lose all fields after a URL.
-    let fields = text.split_inclusive("\",\"");
-    let words = fields.flat_map(|field| field.split_inclusive(char::is_whitespace));
+    let words = text.split_inclusive(char::is_whitespace);
     words.map(redact_word).collect()
 }
 

@@ -77,17 +77,18 @@ impl Release {
         let visibility = attributes.visibility_timeout.unwrap_or_default();
         let wait = visibility + PROPAGATION;
 
-        self.print_preview(common, visibility).await?;
+        let mut scan = self.dry_run(&queue, &dlq);
+        let earlier = read_dlq(common, &scan, None).await?;
+        let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
+        let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
+        scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
+        self.print_preview(common, visibility, &scan.skip).await?;
         let question = format!("Release them? This takes {}.", show(wait));
         if !ask(&question, self.yes)? {
             return Ok(ExitCode::SUCCESS);
         }
+
         let mut interrupt = interrupt::subscribe();
-        let mut scan = self.dry_run(&queue, &dlq);
-        let earlier = read_dlq(common, &scan, &interrupt).await?;
-        let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
-        let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
-        scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
         let policy = |count| json!({ "deadLetterTargetArn": dlq.arn(), "maxReceiveCount": count });
         let (lowered, original) = (
             policy(LOWERED_COUNT).to_string(),
@@ -98,7 +99,7 @@ impl Release {
             return Ok(EXIT_INTERRUPTED.into());
         }
         eprintln!("maxReceiveCount is {receives} again.");
-        let mut moved = read_dlq(common, &scan, &interrupt).await?;
+        let mut moved = read_dlq(common, &scan, Some(interrupt)).await?;
         for cause in moved.iter_mut().filter(|cause| is_unread(cause)) {
             cause.count = cause.count.saturating_sub(unread_earlier);
         }
@@ -107,7 +108,12 @@ impl Release {
         Ok(ExitCode::SUCCESS)
     }
 
-    async fn print_preview(&self, common: &Common, visibility: Duration) -> Result<(), Error> {
+    async fn print_preview(
+        &self,
+        common: &Common,
+        visibility: Duration,
+        in_dlq: &HashSet<String>,
+    ) -> Result<(), Error> {
         if common.json {
             return Ok(());
         }
@@ -119,12 +125,14 @@ impl Release {
                 since: format!("{}s", since.as_secs()),
                 // A message can be received twice more before the count is restored.
                 min_fifo_receive_count: Some(LOWERED_COUNT.cast_signed() - 2),
+                skip: in_dlq.clone(),
             };
             let blocked = common.call(&request).await?;
             match blocked.causes.is_empty() {
-                true => {
-                    println!("No message in the failure log has had {LOWERED_COUNT} receives yet.")
-                }
+                true => println!(
+                    "No message in the failure log has had {LOWERED_COUNT} receives yet, which take at least {}.",
+                    show(visibility * LOWERED_COUNT)
+                ),
                 false => println!("These groups will continue without their failed messages:"),
             }
             print_logged(&blocked);
@@ -157,9 +165,6 @@ async fn lower_temporarily(
     interrupt: &mut Receiver<bool>,
 ) -> Result<bool, Error> {
     let terminated = interrupt::termination()?;
-    if *interrupt.borrow() {
-        return Ok(false);
-    }
     // Restore the policy even if this request fails, because SQS may still have applied it.
     let change = queue.set_redrive_policy(lowered).await;
     let progress = Progress::new("waiting for the blocked messages to move");
@@ -195,14 +200,14 @@ async fn lower_temporarily(
 async fn read_dlq(
     common: &Common,
     scan: &Redrive,
-    interrupt: &Receiver<bool>,
+    interrupt: Option<Receiver<bool>>,
 ) -> Result<Vec<Cause>, Error> {
     let keys = match can_read_log(common) {
         true => postgres(common),
         false => KeyStore::Unavailable,
     };
     let _progress = Progress::new("reading the DLQ");
-    let report = run_until_done(scan, &keys, &Some(interrupt.clone()), drop).await?;
+    let report = run_until_done(scan, &keys, &interrupt, drop).await?;
     match report.error {
         Some(error) => Err(format!("the DLQ could not be read: {error}").into()),
         None => Ok(report.causes),

@@ -5,6 +5,7 @@ use crate::error::FunctionError;
 use crate::inspect::{FailuresRequest, failures};
 use lambda_inbox_store::inspect::FAILURE_ROWS_MAX;
 use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
 use tokio::time::Instant;
 
 /// The options of `inboxctl causes`.
@@ -21,6 +22,10 @@ pub struct CausesRequest {
     /// Include only FIFO messages that have been received at least this many times.
     #[cfg_attr(feature = "clap", arg(skip))]
     pub min_fifo_receive_count: Option<i32>,
+    /// Leave out the messages with these SQS MessageIds.
+    #[cfg_attr(feature = "clap", arg(skip))]
+    #[serde(default)]
+    pub skip: HashSet<String>,
 }
 
 /// Why the messages that are still unprocessed have failed.
@@ -55,7 +60,9 @@ pub(crate) async fn logged_causes(
     for message in unprocessed {
         let is_blocking =
             |receives| message.group_id.is_some() && message.receive_count >= receives;
-        if request.min_fifo_receive_count.is_none_or(is_blocking) {
+        let id = message.transport_message_id.as_ref();
+        let is_skipped = id.is_some_and(|id| request.skip.contains(id));
+        if !is_skipped && request.min_fifo_receive_count.is_none_or(is_blocking) {
             causes.add_logged(message);
         }
     }

@@ -177,12 +177,6 @@ function withoutValue(error, text) {
  * @type {(text: string) => string}
  */
 function redactUrls(text) {
-  // JSON without spaces would be one word, and lose all fields after a URL.
-  return text.split('","').map(redactField).join('","');
-}
-
-/** @type {(text: string) => string} */
-function redactField(text) {
   const [start, ...urls] = text.split('://');
   return [start, ...urls.map((url) => url.replace(URL_LOGIN, '...@'))].join('://').replace(URL_QUERY, '$1...');
 }

@@ -137,11 +137,6 @@ def first_line(error: BaseException) -> str:
 def redact_urls(text: str) -> str:
     """Replaces the login and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password or
     API key. tests/conformance/errors has the rule."""
-    # JSON without spaces would be one word, and lose all fields after a URL.
-    return '","'.join(map(_redact_field, text.split('","')))
-
-
-def _redact_field(text: str) -> str:
     start, *urls = text.split("://")
     return re.sub(URL_QUERY, r"\1...", "://".join([start, *(re.sub(URL_LOGIN, "...@", url) for url in urls)]))
 
