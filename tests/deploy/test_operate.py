@@ -74,7 +74,7 @@ class Operate(Case):
         query("ALTER TABLE payment ADD CONSTRAINT never_this_one CHECK (id <> 'p-1')")
         for key in "p-1", "p-2":
             send_to_queue(self.arn("QueueUrl"), key)
-        self.wait_for(consumer, "22 receives", lambda: query("SELECT FROM lambda_inbox.inbox_failure WHERE receive_count >= 22"))
+        self.wait_for(consumer, "22 receives", lambda: query("SELECT 1 FROM lambda_inbox.inbox_failure WHERE receive_count >= 22"))
 
         self.assertRegex(engineer.run(marked("fifo-causes")), r"(?s)1 failed: .*never_this_one.*groups: ann \(1\)")
         self.assertEqual(query("SELECT id FROM payment"), [])
