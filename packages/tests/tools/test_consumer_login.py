@@ -17,7 +17,7 @@ from support.manual import marked
 GRANTS = marked("login-grants")
 CREATE_ROLE = marked("login-create-role")
 PASSWORD = re.search(r"PASSWORD '(\w+)'", CREATE_ROLE)[1]
-ROLE = re.search(r"LAMBDA_INBOX_CONSUMER_ROLES: (\w+)", marked("login-template"))[1]
+ROLE = re.search(r"ConsumerRoles: (\w+)", marked("login-template"))[1]
 
 
 class ConsumerLogin(unittest.TestCase):
