@@ -14,7 +14,7 @@ const CUSTOMERS: usize = 20;
 fn shipped_queue() -> Simulator {
     let list = include_str!("../../../../../deploy/alarms-and-rights.json");
     let list: Value = serde_json::from_str(list).unwrap();
-    let number = |name: &str| list["defaults"][name].as_u64().expect(name);
+    let number = |name: &str| list["defaults"][name].as_u64().unwrap();
     let config = QueueConfig::builder()
         .fifo(true)
         .content_based_deduplication(true)
