@@ -20,7 +20,7 @@ use std::io::Write;
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep_until};
 
-/// As in `template.yaml`.
+/// The most receives that a healthy message needs, according to `docs/guide/retries.md`.
 pub(crate) const RECEIVES: u32 = 21;
 /// Other sources retry for longer. So many deliveries are enough to park a record, also after a bisection.
 const DELIVERIES: u32 = 2 * RECEIVES;
