@@ -100,7 +100,7 @@ class Case(unittest.TestCase):
             self.wait_for(consumer, f"The deletion of {payment_id}", lambda: is_empty(queue_arn))
         self.assertEqual([it["balance"] for it in dynamodb.scan(TableName=accounts)["Items"]], [{"N": "40"}])
         days = [(int(it["expires_at"]["N"]) - time.time()) // 86400 for it in dynamodb.scan(TableName=keys)["Items"]]
-        self.assertEqual(days, [28, 28])
+        self.assertEqual(days, [42, 42] if queue_arn.endswith(".fifo") else [28, 28])
 
     def wait_for(self, consumer: str, what: str, is_done):
         until = time.monotonic() + PATIENCE_SECONDS
