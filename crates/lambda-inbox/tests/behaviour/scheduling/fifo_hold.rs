@@ -59,7 +59,7 @@ async fn run_for(time: Duration, queue: &mut Simulator, service: &InboxService) 
     let until = queue.now() + time;
     while queue.now() < until {
         if queue.poll_once(&mut consumer).await.is_none() {
-            queue.advance(Duration::from_secs(1));
+            queue.advance(Duration::from_secs(10));
         }
     }
 }
