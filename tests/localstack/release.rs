@@ -141,3 +141,34 @@ async fn an_interrupted_release_restores_the_count() {
         assert_eq!(max_receive_count(&emulator, &queue).await, 640, "{signal}");
     }
 }
+
+#[tokio::test]
+async fn an_interrupted_preview_leaves_no_message_hidden() {
+    let emulator = Emulator::from_env();
+    let queue = fifo_queue(&emulator, 1000).await;
+    let dlq = Queue::at(&emulator, queue.dead_letters_url(), queue.url()).await;
+    send(&dlq, "earlier", 1, json!({})).await;
+    let hidden = async || {
+        let name = "ApproximateNumberOfMessagesNotVisible";
+        let input = json!({ "QueueUrl": dlq.url(), "AttributeNames": [name] });
+        emulator.sqs("GetQueueAttributes", &input).await["Attributes"][name].take()
+    };
+    let arguments = [
+        "release",
+        "--queue",
+        queue.url(),
+        "--consumer",
+        "shop",
+        "--yes",
+    ];
+    let mut release = inboxctl_command(&arguments).spawn().unwrap();
+    eventually("the scan of the DLQ", json!("1"), hidden).await;
+
+    let kill = Command::new("kill")
+        .args(["-INT", &release.id().to_string()])
+        .status();
+    assert!(kill.unwrap().success());
+    assert_eq!(release.wait().unwrap().code(), Some(130));
+    assert_eq!(hidden().await, "0");
+    assert_eq!(max_receive_count(&emulator, &queue).await, 1000);
+}

@@ -78,7 +78,7 @@ impl Release {
         let wait = visibility + PROPAGATION;
 
         let mut scan = self.dry_run(&queue, &dlq);
-        let earlier = read_dlq(common, &scan, None).await?;
+        let earlier = read_dlq(common, &scan).await?;
         let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
         let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
         scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
@@ -99,7 +99,7 @@ impl Release {
             return Ok(EXIT_INTERRUPTED.into());
         }
         eprintln!("maxReceiveCount is {receives} again.");
-        let mut moved = read_dlq(common, &scan, Some(interrupt)).await?;
+        let mut moved = read_dlq(common, &scan).await?;
         for cause in moved.iter_mut().filter(|cause| is_unread(cause)) {
             cause.count = cause.count.saturating_sub(unread_earlier);
         }
@@ -197,17 +197,19 @@ async fn lower_temporarily(
 }
 
 /// Returns the messages in the DLQ that `scan` selects, by cause.
-async fn read_dlq(
-    common: &Common,
-    scan: &Redrive,
-    interrupt: Option<Receiver<bool>>,
-) -> Result<Vec<Cause>, Error> {
+async fn read_dlq(common: &Common, scan: &Redrive) -> Result<Vec<Cause>, Error> {
     let keys = match can_read_log(common) {
         true => postgres(common),
         false => KeyStore::Unavailable,
     };
-    let _progress = Progress::new("reading the DLQ");
+    let progress = Progress::new("reading the DLQ");
+    // The scan must make its messages visible again before Ctrl-C ends the process.
+    let interrupt = Some(interrupt::subscribe());
     let report = run_until_done(scan, &keys, &interrupt, drop).await?;
+    drop(progress);
+    if interrupt.is_some_and(|interrupt| *interrupt.borrow()) {
+        std::process::exit(EXIT_INTERRUPTED.into());
+    }
     match report.error {
         Some(error) => Err(format!("the DLQ could not be read: {error}").into()),
         None => Ok(report.causes),
