@@ -130,7 +130,8 @@ impl Release {
             let blocked = common.call(&request).await?;
             match blocked.causes.is_empty() {
                 true => println!(
-                    "No message in the failure log has had {LOWERED_COUNT} receives yet, which take at least {}.",
+                    "No message in the failure log, apart from those in the DLQ, has had \
+                     {LOWERED_COUNT} receives yet, which take at least {}.",
                     show(visibility * LOWERED_COUNT)
                 ),
                 false => println!("These groups will continue without their failed messages:"),
