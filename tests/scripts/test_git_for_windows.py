@@ -46,7 +46,7 @@ class GitForWindows(unittest.TestCase):
 
     def works_as_on_linux(self, *program):
         on_linux = ("node", self.linux / "packages/node/cli/main.js")
-        for line in "--version", "migrate --print", "migrate --print-statement", "migrate --print-citus":
+        for line in "--version", "migrate --print", "migrate --print-statement":
             self.assertTrue(run(*program, *line.split()) == run(*on_linux, *line.split()), line)
         made, expected = (Path(tempfile.mkdtemp(dir=self.folder)) for _ in range(2))
         init = ("init", "--name", "payments", "--language", "python", "--from", self.linux)

@@ -21,7 +21,6 @@ use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::redrive::{CausesRequest, Redrive};
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
-use lambda_inbox_store::{citus_script, migration_script};
 use std::process::ExitCode;
 
 const HELP: &str = "Commands connect to DATABASE_URL, or use the same variables as your consumer. If this machine cannot reach the database, use --function to run them in the deployed lambda-inbox-operate function, which requires lambda:InvokeFunction. Keep that function at the same version as inboxctl, because an older one may not report a failure. If the tables are too old for this release, only migrate and doctor can use them.
@@ -177,9 +176,6 @@ pub(crate) enum Command {
         /// Print the migrations as a psql script instead of running them
         #[arg(long, conflicts_with = "layout")]
         print: bool,
-        /// Print only the part of the migration that sets up Citus, without running it
-        #[arg(long, conflicts_with_all = ["layout", "print"])]
-        print_citus: bool,
         /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
@@ -256,10 +252,7 @@ impl Command {
             } => redrive::run(common, command, only, skip, yes).await,
             Self::Reopen { command, yes } => reopen::run(common, command, yes).await,
             Self::Prune { command, yes } => prune::run(common, command, yes).await,
-            Self::Migrate { print: true, .. } => migrate::print_script(common, migration_script),
-            Self::Migrate {
-                print_citus: true, ..
-            } => migrate::print_script(common, citus_script),
+            Self::Migrate { print: true, .. } => migrate::print_script(common),
             Self::Migrate { command, yes, .. } => migrate::run(common, command, yes).await,
             Self::Relay => outbox::relay(common).await,
             Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
@@ -291,9 +284,6 @@ impl Command {
             Self::Doctor(_)
             | Self::Verify(_)
             | Self::Migrate { print: true, .. }
-            | Self::Migrate {
-                print_citus: true, ..
-            }
             | Self::Key(_)
             | Self::Init(_)
             | Self::Add(_)

@@ -10,7 +10,7 @@ const { migrationStatement } = require('../migrate');
 const { init } = require('./init');
 const { add } = require('./init/add');
 const { invoke } = require('./invoke');
-const { citusScript, migrate, script } = require('./migrate');
+const { migrate, script } = require('./migrate');
 
 const HELP = `Usage: npx --no-install lambda-inbox COMMAND
 
@@ -29,7 +29,6 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql
     --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
-    --print-citus       change nothing, and print only the part of the migration that sets up Citus
   prune                 delete old keys, failures and sent messages in DATABASE_URL, without confirmation
     --consumer NAME     the consumer to prune; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)
     --retention TIME    how long to keep keys, such as 28d; 12 hours are added (default: LAMBDA_INBOX_RETENTION)
@@ -91,9 +90,8 @@ async function run(command, args) {
   if (command === 'add') return add(args, usage);
   if (command === 'migrate') {
     const flag = /** @type {const} */ ({ type: 'boolean' });
-    const { values } = parseArgs({ args, options: { print: flag, 'print-statement': flag, 'print-citus': flag } });
-    if (values['print-citus']) process.stdout.write(citusScript());
-    else if (values['print-statement']) process.stdout.write(migrationStatement());
+    const { values } = parseArgs({ args, options: { print: flag, 'print-statement': flag } });
+    if (values['print-statement']) process.stdout.write(migrationStatement());
     else process.stdout.write(values.print ? script() : `${await migrate()}\n`);
     return 0;
   }

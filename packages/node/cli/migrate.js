@@ -2,7 +2,6 @@
 
 // The command `migrate`.
 
-const { readFileSync } = require('node:fs');
 const tables = require('../migrate');
 const { schemaName } = require('../migrate/script');
 
@@ -13,8 +12,4 @@ async function migrate() {
   return `The tables in ${schemaName()} ${result}.`;
 }
 
-function citusScript() {
-  return readFileSync(`${__dirname}/citus_two_phase.sql`, 'utf8').replace(/(?<=")lambda_inbox/g, schemaName);
-}
-
-module.exports = { citusScript, migrate, script: tables.migrationScript };
+module.exports = { migrate, script: tables.migrationScript };

@@ -86,8 +86,6 @@ class Migrate(unittest.TestCase):
                 else:
                     database.connection.execute(command("pg", "migrate", way, **schema).stdout)
                 self.assertEqual(database.one(parts), 1)
-        [script] = {command(way, "migrate", "--print-citus", **schema).stdout for way in ("node", "python", "inboxctl")}
-        self.assertNotRegex(script, r"[%?]|:\w", "a migration tool would take it for a placeholder")
 
     def test_psql_runs_the_script_twice(self):
         database, script = self.database(), command("pg", "migrate", "--print").stdout

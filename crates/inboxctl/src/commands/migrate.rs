@@ -5,7 +5,7 @@ use crate::print;
 use crate::prompt::ask;
 use lambda_inbox_connect::table::SCHEMA;
 use lambda_inbox_functions::Migrate;
-use lambda_inbox_store::Schema;
+use lambda_inbox_store::{Schema, migration_script};
 use std::process::ExitCode;
 
 pub(crate) const HELP: &str =
@@ -40,12 +40,9 @@ pub(crate) async fn run(common: &Common, command: Migrate, yes: bool) -> Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Implements `--print` and `--print-citus`, which print a script for the configured schema without
-/// connecting to the database.
-pub(crate) fn print_script(
-    common: &Common,
-    script_for: fn(&Schema) -> String,
-) -> Result<ExitCode, Error> {
+/// Implements `--print`, which prints the script for the configured schema without connecting to
+/// the database.
+pub(crate) fn print_script(common: &Common) -> Result<ExitCode, Error> {
     if common.function.is_some() {
         return Err(
             "--print does not invoke a function: remove --function, and set LAMBDA_INBOX_SCHEMA if \
@@ -55,7 +52,7 @@ pub(crate) fn print_script(
     }
     lambda_inbox_connect::check_environment()?;
     let schema = SCHEMA.in_env().map(Schema::new).transpose()?;
-    let script = script_for(&schema.unwrap_or_default());
+    let script = migration_script(&schema.unwrap_or_default());
     match common.json {
         true => print::json(&serde_json::json!({ "script": script }))?,
         false => print!("{script}"),

@@ -35,7 +35,7 @@ async fn a_successful_command_ends_quietly_with_141() {
         "status --json",
         "status --watch",
         "ui --no-open --port 0",
-        "migrate --print-citus",
+        "migrate --print",
     ] {
         let mut command = command(line, b"");
         let ended = with_closed_stdout(command.env("DATABASE_URL", world.database.url()));

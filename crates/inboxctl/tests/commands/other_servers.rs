@@ -33,10 +33,10 @@ async fn on_citus_migrate_sets_up_whatever_the_doctor_finds_missing() {
     run(&world, "doctor").good();
 
     world.sql(disable).await;
-    let script = with_variables(&["migrate", "--print-citus"], &schema).good();
+    let script = with_variables(&["migrate", "--print"], &schema).good();
     world.sql(&script).await;
     run(&world, "doctor").good();
-    inboxctl(&["migrate", "--print-citus", "--time-ordered"], None).failed(2);
+    inboxctl(&["migrate", "--print", "--time-ordered"], None).failed(2);
 }
 
 #[tokio::test]

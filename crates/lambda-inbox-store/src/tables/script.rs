@@ -148,13 +148,7 @@ mod tests {
         // Bundlers include JSON files but not SQL files. For printable text, Rust's `Debug` quoting
         // is valid JSON.
         let json = format!("{script:?}\n");
-        let citus = citus::citus_script(&Schema::default());
         for (file, script) in [
-            ("node/cli/citus_two_phase.sql", citus.as_str()),
-            (
-                "python/lambda_inbox/_cli/citus_two_phase.sql",
-                citus.as_str(),
-            ),
             ("node/migrate/migrations.json", json.as_str()),
             ("python/lambda_inbox/_cli/migrate.sql", script.as_str()),
         ] {

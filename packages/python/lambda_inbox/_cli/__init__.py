@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from .. import Incomplete
-from .._core.ground.migration_script import citus_script, schema_name
+from .._core.ground.migration_script import schema_name
 from ..migrate import migrate, migration_script, migration_statement
 from .init import add_init_options, init
 from .init.add import add, define_add_options
@@ -67,9 +67,7 @@ def _run() -> int:
             return prune(arguments)
         if arguments.command == "sandbox":
             return _sandbox(arguments)
-        if arguments.print_citus:
-            _write(citus_script())
-        elif arguments.print_statement:
+        if arguments.print_statement:
             _write(migration_statement())
         else:
             _write(migration_script() if arguments.print else _migrate())
@@ -106,7 +104,6 @@ def _parser() -> argparse.ArgumentParser:
     one.add_argument(
         "--print-statement", action="store_true", help="change nothing, and print one statement without BEGIN and COMMIT, for a migration tool"
     )
-    one.add_argument("--print-citus", action="store_true", help="change nothing, and print only the part of the migration that sets up Citus")
     one = command("prune", "delete old keys, failures and sent messages in DATABASE_URL, without confirmation")
     one.add_argument(
         "--consumer",

@@ -10,15 +10,7 @@ OUTER_QUOTE, INNER_QUOTE = (f"${name:_<63}$" for name in ("statement", "migratio
 
 def migration_script() -> str:
     """What `migrate` runs, as a script for psql. It has its own BEGIN and COMMIT, so do not give it to a migration tool."""
-    return _for_schema("migrate.sql")
-
-
-def citus_script() -> str:
-    return _for_schema("citus_two_phase.sql")
-
-
-def _for_schema(file: str) -> str:
-    script = (pkgutil.get_data("lambda_inbox", f"_cli/{file}") or b"").decode()
+    script = (pkgutil.get_data("lambda_inbox", "_cli/migrate.sql") or b"").decode()
     # The schema's name stands in double quotes, and in the name of the lock.
     return re.sub(r'("|/ddl/)lambda_inbox', rf"\g<1>{schema_name()}", script)
 
