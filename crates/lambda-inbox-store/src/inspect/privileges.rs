@@ -42,10 +42,6 @@ const CONSUMER_PRIVILEGES: &[(&str, &str)] = &[
         "EXECUTE",
         "log_failed_attempt(text,bytea,bytea,bytea,text,text,bytea,integer,bytea)",
     ),
-    (
-        "EXECUTE",
-        "log_failure(text,bytea,bytea,bytea,text,text,bytea,integer)",
-    ),
     ("EXECUTE", "readable(bytea)"),
     ("EXECUTE", "watch_locks(boolean)"),
     ("EXECUTE", "limit_statement_time(integer,boolean)"),
