@@ -63,7 +63,7 @@ class Migrate(unittest.TestCase):
             database.connection.execute(damage)
             for way in WAYS:
                 with self.subTest(way, damage=damage):
-                    self.says(migrate(way, database.url), '"The table of keys is gone" in docs/guide/repairs.md', code=3)
+                    self.says(migrate(way, database.url), '"The table was dropped" in docs/runbooks/restore.md', code=3)
                     self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.inbox')"))
             self.assertRegex(command("inboxctl", "doctor", DATABASE_URL=database.url).stdout, r"error +lambda_inbox.inbox +table-differs")
 

@@ -65,7 +65,7 @@ IF found_version > {LATEST_VERSION} THEN
 END IF;
 IF found_version > 0 AND to_regclass('{name}.inbox') IS NULL THEN
     RAISE undefined_table USING MESSAGE = 'the table {name}.inbox is missing, and an empty one would let messages be processed twice: '
-        || 'follow \"The table of keys is gone\" in docs/guide/repairs.md';
+        || 'follow \"The table was dropped\" in docs/runbooks/restore.md';
 END IF;
 -- The sequence outlives its table.
 IF found_version >= 4 AND {lacks_outbox} THEN

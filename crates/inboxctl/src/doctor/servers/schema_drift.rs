@@ -103,8 +103,8 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
     } else {
         seen.push("There is no such table.".to_owned());
         fixes.push(
-            "-- Restore it from a backup, following \"The table of keys is gone\" in \
-             docs/guide/repairs.md."
+            "-- Restore it from a backup, following \"The table was dropped\" in \
+             docs/runbooks/restore.md."
                 .to_owned(),
         );
     }
