@@ -176,7 +176,7 @@ Resources:
           LAMBDA_INBOX_RETENTION: &KeyRetention !If [HasKeyRetention, !Sub "${KeyRetentionDays}d", !If [ReadsFifo, 42d, 28d]]
           # A message's time in the queue plus its time in the DLQ. The prune refuses to run if keys are kept for less time.
           # An existing queue's retention is unknown here, so the KeysOutliveOtherQueues rule requires 28 days.
-          LAMBDA_INBOX_QUEUE_RETENTION: !If [ReadsFifo, 28d, !If [HasShortDlqRetention, 14d, 18d]]
+          LAMBDA_INBOX_SOURCE_RETENTION: !If [ReadsFifo, 28d, !If [HasShortDlqRetention, 14d, 18d]]
           # If another deployment uses this schema too, list this stack's consumers instead.
           LAMBDA_INBOX_PRUNE_CONSUMERS: "*"
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]

@@ -111,9 +111,9 @@ class EveryStack(unittest.TestCase):
         variables = found["PruneFunction"]["Properties"]["Environment"]["Variables"]
         self.assertEqual(variables["LAMBDA_INBOX_PRUNE_CONSUMERS"], "*")
         days = {name: int(variables[name].removesuffix("d")) * DAY for name in (
-            "LAMBDA_INBOX_RETENTION", "LAMBDA_INBOX_QUEUE_RETENTION")}
-        self.assertGreaterEqual(days["LAMBDA_INBOX_QUEUE_RETENTION"], comes_back)
-        self.assertGreaterEqual(days["LAMBDA_INBOX_RETENTION"], days["LAMBDA_INBOX_QUEUE_RETENTION"])
+            "LAMBDA_INBOX_RETENTION", "LAMBDA_INBOX_SOURCE_RETENTION")}
+        self.assertGreaterEqual(days["LAMBDA_INBOX_SOURCE_RETENTION"], comes_back)
+        self.assertGreaterEqual(days["LAMBDA_INBOX_RETENTION"], days["LAMBDA_INBOX_SOURCE_RETENTION"])
 
     @on_every_stack
     def test_every_star_has_a_reason_and_no_action_has_one(self, parameters, found):
@@ -390,7 +390,7 @@ class TheList(unittest.TestCase):
             "timeout": int(properties["ConsumerFunction"]["Timeout"]),
             "memory": properties["ConsumerFunction"]["MemorySize"],
             "keyRetention": variables(found, "PruneFunction")["LAMBDA_INBOX_RETENTION"],
-            "queueLifetime": variables(found, "PruneFunction")["LAMBDA_INBOX_QUEUE_RETENTION"],
+            "queueLifetime": variables(found, "PruneFunction")["LAMBDA_INBOX_SOURCE_RETENTION"],
             "pruneSchedule": properties["PruneFunctionSchedule"]["ScheduleExpression"],
             "relaySchedule": properties["OperateFunctionOutbox"]["ScheduleExpression"],
             "pruneTimeout": properties["PruneFunction"]["Timeout"],
@@ -484,7 +484,7 @@ class Retention(unittest.TestCase):
                 found = resources(parameters)
                 for function in ("PruneFunction", "OperateFunction"):
                     self.assertEqual(variables(found, function)["LAMBDA_INBOX_RETENTION"], keys)
-                self.assertEqual(variables(found, "PruneFunction")["LAMBDA_INBOX_QUEUE_RETENTION"], lifetime)
+                self.assertEqual(variables(found, "PruneFunction")["LAMBDA_INBOX_SOURCE_RETENTION"], lifetime)
                 queues = of_type(found, "AWS::SQS::Queue").values()
                 self.assertEqual(sorted(it["MessageRetentionPeriod"] / DAY for it in queues), queue_days)
 

@@ -171,18 +171,17 @@ table! {
         /// The prune function reads the retention period of these queues, and checks that keys are
         /// kept at least as long: `[consumer=]queue,...`
         QUEUES = "LAMBDA_INBOX_QUEUES", Text("URLs or ARNs of SQS queues");
-        /// An alternative to `LAMBDA_INBOX_SOURCE_RETENTION` for SQS, which only the Rust prune
-        /// accepts. It has the same format and meaning. If both are set, keys must outlive both.
-        QUEUE_RETENTION = "LAMBDA_INBOX_QUEUE_RETENTION", DURATION, when: "`14d`";
+        /// The former name of `LAMBDA_INBOX_SOURCE_RETENTION`, which only the Rust prune accepts.
+        /// If both are set, keys must outlive both.
+        QUEUE_RETENTION = "LAMBDA_INBOX_QUEUE_RETENTION", DURATION;
         /// The prune function checks that keys are kept at least as long as the records in these
         /// Kinesis or DynamoDB streams: `[consumer=]ARN,...`
         STREAMS = "LAMBDA_INBOX_STREAMS", Text("ARNs of Kinesis or DynamoDB streams");
         /// How long the source can redeliver a message, which for SQS includes the DLQ. The prune
-        /// refuses to run with a shorter key retention. Rust also accepts
-        /// `[consumer=]duration,...`. By default, the Rust prune assumes a queue that keeps messages
-        /// for 14 days. An entry without `consumer=`, here or in `LAMBDA_INBOX_STREAMS`, replaces
-        /// that assumption, so if you have both streams and queues, add an entry for the queues too.
-        SOURCE_RETENTION = "LAMBDA_INBOX_SOURCE_RETENTION", DURATION;
+        /// refuses to run with a shorter key retention. Rust also accepts a list, such as
+        /// `18d,edi=30d`. The default doesn't apply if `LAMBDA_INBOX_STREAMS` has an entry without
+        /// `consumer=`, so set this variable if you also have queues.
+        SOURCE_RETENTION = "LAMBDA_INBOX_SOURCE_RETENTION", DURATION, when: "`14d` in Rust";
         /// Set this to `come-back` if you redrive DLQ messages, so that the retention check
         /// includes the time that they spend in the dead-letter queue.
         DEAD_LETTERS = "LAMBDA_INBOX_DEAD_LETTERS", Word("stay or come-back"), default: "stay";
