@@ -56,7 +56,7 @@ Resources:
         LogGroup: !Ref ConsumerLogs
       Environment:
         Variables:
-          # Declares the mapping's ReportBatchItemFailures. Without it, one failed message fails the whole invocation.
+          # Declares the mapping's ReportBatchItemFailures. Without it, the function processes no message.
           LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on"
           # Stores handlers' errors for 30 days, so that inboxctl can say why a message is in the DLQ.
           LAMBDA_INBOX_FAILURE_LOG: "on"
@@ -647,8 +647,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         Entire invocations of the consumer are failing, because the database is unavailable or the function is timing out or crashing.
-        For a stream or broker, this alarm also fires when failing records block the records behind them, for example after a bad
-        release. See "Invocations fail" in docs/guide/operating.md.
+        See "Invocations fail" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: Errors
       Dimensions: [{ Name: FunctionName, Value: !Ref ConsumerFunction }]
