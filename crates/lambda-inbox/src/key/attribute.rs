@@ -22,7 +22,7 @@ pub struct Attribute {
 
 impl Attribute {
     /// Creates a strategy that reads the attribute `name`, which is case-sensitive. The name is
-    /// also the default scope, which becomes the key's source.
+    /// also the key's default scope.
     pub fn new(name: impl Into<String>) -> Self {
         let name = name.into();
         Self {
@@ -103,7 +103,7 @@ impl Attribute {
     }
 }
 
-/// Checks that `scope` is a valid key source. `strategy` is the strategy's name, for the error
+/// Checks that `scope` is valid in a key. `strategy` is the strategy's name, for the error
 /// message.
 pub(super) fn check_scope(scope: &str, strategy: String) -> Result<(), StrategyError> {
     // The id is always valid, so an error can only be about the scope.

@@ -8,11 +8,11 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// The user's function, which returns the key's source and id.
+/// The user's function, which returns the key's scope and id.
 type KeyFunction = dyn Fn(&Content<'_>) -> Result<(String, String), BoxError> + Send + Sync;
 
-/// Uses your own function to compute the key's source and id. The id must be unique within the
-/// source. The pair must be the same for every delivery of a message, and different for different
+/// Uses your own function to compute the key's scope and id. The id must be unique within the
+/// scope. The pair must be the same for every delivery of a message, and different for different
 /// messages.
 ///
 /// If the function returns an error or panics, the record fails permanently. The error message is
@@ -38,7 +38,7 @@ pub struct Content<'a> {
 }
 
 impl Custom {
-    /// Creates a strategy from a function that returns `(source, id)`.
+    /// Creates a strategy from a function that returns `(scope, id)`.
     pub fn new(
         find: impl Fn(&Content<'_>) -> Result<(String, String), BoxError> + Send + Sync + 'static,
     ) -> Self {
@@ -59,9 +59,9 @@ impl Custom {
         };
         let result = catch_unwind(AssertUnwindSafe(|| (self.find)(&content)))
             .map_err(|_| KeyProblem::Body("the key function panicked".to_owned()))?;
-        let (source, id) =
+        let (scope, id) =
             result.map_err(|error| KeyProblem::Body(lambda_inbox_connect::chain(&*error)))?;
-        FoundKey::new(source, &id, || "the key function's result".to_owned())
+        FoundKey::new(scope, &id, || "the key function's result".to_owned())
             .map(FoundKey::with_scope_from_message)
     }
 }

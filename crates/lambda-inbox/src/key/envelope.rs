@@ -30,7 +30,7 @@ impl Sns {
     }
 }
 
-/// Uses the EventBridge event id as the key, scoped to the event's source. The body must be an
+/// Uses the EventBridge event id as the key, scoped to the event's `source`. The body must be an
 /// EventBridge event. The envelope is removed, so the handler receives its `detail`.
 ///
 /// This detects events that EventBridge delivers twice or replays from an archive, but not events

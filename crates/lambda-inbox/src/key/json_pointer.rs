@@ -28,7 +28,7 @@ pub(super) struct BodyLocation {
     parsed: Option<Pointer>,
 }
 
-/// The namespace in which the values are unique, which becomes the key's source.
+/// The namespace in which the values are unique.
 #[derive(Clone, Debug)]
 enum Scope {
     /// A fixed name.
@@ -38,9 +38,9 @@ enum Scope {
 }
 
 impl JsonPointer {
-    /// Creates a strategy that reads the value at `pointer`. The pointer is also the default scope,
-    /// which becomes the key's source. [`InboxBuilder::build`](crate::InboxBuilder::build) returns
-    /// an error if it is not a valid JSON pointer.
+    /// Creates a strategy that reads the value at `pointer`. The pointer is also the key's default
+    /// scope. [`InboxBuilder::build`](crate::InboxBuilder::build) returns an error if it is not a
+    /// valid JSON pointer.
     pub fn new(pointer: impl Into<String>) -> Self {
         let pointer = pointer.into();
         Self {
@@ -155,7 +155,7 @@ impl BodyLocation {
         }
     }
 
-    /// Reads the scope from this location, and checks that it is a valid key source.
+    /// Reads the scope from this location, and checks that it is valid in a key.
     fn scope(&self, body: &str) -> Result<String, KeyProblem> {
         let scope = self.find(body)?;
         // Build a key with a valid placeholder id, so that any error is caused by the scope.

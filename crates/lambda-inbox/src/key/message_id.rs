@@ -6,7 +6,7 @@ use lambda_inbox_store::{Fingerprint, Key};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
-/// The source (namespace) of all keys that are based on the MessageId. It is not the queue's ARN,
+/// The scope of all keys that are based on the MessageId. It is not the queue's ARN,
 /// because a message that is read from the dead-letter queue is still the same message.
 pub(crate) const MESSAGE_ID_SOURCE: &str = "sqs";
 
@@ -16,7 +16,7 @@ const REDRIVE_STAMP_ATTRIBUTE: &str = "inbox-redrive";
 /// The attribute with the message's outbox id, which the sender's outbox assigns.
 pub(crate) const OUTBOX_ID_ATTRIBUTE: &str = "inbox-id";
 
-/// The source of all keys that are based on an outbox id.
+/// The scope of all keys that are based on an outbox id.
 pub(crate) const OUTBOX_SOURCE: &str = "outbox";
 
 /// The start of the year 10000, measured from the Unix epoch. A [lasting outbox
@@ -24,12 +24,12 @@ pub(crate) const OUTBOX_SOURCE: &str = "outbox";
 /// `migrations/05_outbox.sql`).
 const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 
-/// Uses the SQS MessageId as the key, with the source `sqs`.
+/// Uses the SQS MessageId as the key, with the scope `sqs`.
 ///
 /// If the message comes from an [outbox](crate::outbox), which may send it twice, the key is the id
-/// in its `inbox-id` attribute, with source `outbox`. Streams and brokers have their own ids:
+/// in its `inbox-id` attribute, with the scope `outbox`. Streams and brokers have their own ids:
 ///
-/// | service | source | id |
+/// | service | scope | id |
 /// |---|---|---|
 /// | Kinesis | `kinesis:STREAM` | the `eventID`, plus `/1`, `/2` and so on for later aggregated parts |
 /// | DynamoDB | `dynamodb:TABLE` | the `eventID` |

@@ -1,12 +1,13 @@
 //! Key strategies, which decide whether two messages count as the same. A key consists of a
-//! *message id* and a *source*, which is the namespace in which that id is unique.
+//! *message id* and a *scope*, within which that id is unique. The table stores the scope in its
+//! `source` column, and `Key::source` returns it.
 //!
-//! | strategy | duplicates detected, besides SQS redeliveries | source | message id |
+//! | strategy | duplicates detected, besides SQS redeliveries | scope | message id |
 //! |---|---|---|---|
 //! | [`MessageId`] | `inboxctl redrive`, which preserves the id | `sqs` | the original MessageId |
 //! | [`Attribute`] | a producer's retry, any redrive | a scope you set | the attribute |
 //! | [`Sns`] | SNS's own retries, any redrive | topic ARN | SNS MessageId |
-//! | [`EventBridge`] | EventBridge's own retries, any redrive | the event's source | its id |
+//! | [`EventBridge`] | EventBridge's own retries, any redrive | the event's `source` | its id |
 //! | [`DeduplicationId`] | a producer's retry, even after five minutes | queue name and group | the id |
 //! | [`JsonPointer`] | a producer's retry, any redrive | a scope you set | a value in the body |
 //! | `Edi` (feature `edi`) | a partner's resend, any redrive | sender, receiver | control number |
@@ -348,7 +349,7 @@ impl FoundKey {
     }
 }
 
-/// Builds a legacy key with the same source as `key`, but with `id` as its id. An earlier release
+/// Builds a legacy key with the same scope as `key`, but with `id` as its id. An earlier release
 /// normalized some ids differently, and may have committed the message under the old form.
 fn legacy_key(key: &Key, id: &str) -> Option<Box<LegacyKey>> {
     Some(Box::new(LegacyKey {
