@@ -1,4 +1,4 @@
-"""Installs release 0.2.0 from git, moves the repository on to the last commit, and types the lines of docs/upgrading.md."""
+"""Installs release 0.3.0 from git, moves the repository on to the last commit, and types the lines of docs/upgrading.md."""
 
 import os
 import re
@@ -15,7 +15,9 @@ sys.path.append(str(ROOT / "tests/manual"))
 
 from marked import marked
 
-RELEASE, LATEST = subprocess.check_output(["git", "rev-parse", "65e8ed65", "HEAD"], cwd=ROOT, text=True).split()
+RELEASE = "3a115e83275391847c697aedcd7eabcd85bc7959"
+LATEST = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True).strip()
+HAS_RELEASE = subprocess.run(["git", "cat-file", "-e", RELEASE], cwd=ROOT, capture_output=True, check=False).returncode == 0
 UPGRADE = dict(re.findall(r"^\| (\w+) \| `(.*)` \|$", marked("upgrade-commands"), re.MULTILINE))
 
 
@@ -24,6 +26,14 @@ def modules(package):
 
 
 class Upgrade(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        if not HAS_RELEASE:
+            reason = "the upgrade tests need the commit of 0.3.0: run `git fetch --unshallow`"
+            # Without --verbose, unittest only counts its skips.
+            print(f"left out: {reason}", file=sys.stderr)
+            raise unittest.SkipTest(reason)
+
     def setUp(self):
         folder = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, folder)
@@ -62,8 +72,8 @@ class Upgrade(unittest.TestCase):
     def test_a_rust_project_of_cargo_add_compiles(self):
         sample = "../repository/crates/inboxctl/sandbox"
         self.type(f"mkdir src && cp {sample}/main.rs src && cp {sample}/manifest.toml Cargo.toml && {install_lines('Rust')[0]}")
-        self.assertRegex((self.project / "Cargo.toml").read_text(), r'lambda-inbox = .*version = "0\.2\.0"')
-        self.compiles_after(f"""sed -i.old '/^lambda-inbox/s/"0.2.0"/"0.3"/' Cargo.toml && {UPGRADE["Rust"]}""")
+        self.assertRegex((self.project / "Cargo.toml").read_text(), r'lambda-inbox = .*version = "0\.3\.0"')
+        self.compiles_after(f"""sed -i.old '/^lambda-inbox/s/"0.3.0"/"0.4"/' Cargo.toml && {UPGRADE["Rust"]}""")
 
     def test_a_rust_project_of_init_compiles(self):
         self.type(f'node ../repository/packages/node/cli/main.js init --language rust --from "$INBOX_REPO#{RELEASE}"')
@@ -71,7 +81,7 @@ class Upgrade(unittest.TestCase):
 
     def compiles_after(self, upgrade):
         self.type("cargo generate-lockfile")
-        self.assertEqual(self.versions_of_our_crates(), {"0.2.0"})
+        self.assertEqual(self.versions_of_our_crates(), {"0.3.0"})
         self.publish(LATEST)
         self.type(upgrade)
         self.assertEqual(self.versions_of_our_crates(), {VERSION})

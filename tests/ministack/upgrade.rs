@@ -1,5 +1,6 @@
 //! Updates a stack of the repository's template from the last release. LocalStack fails to create that change set.
 
+use lambda_inbox_testkit::postgres::is_left_out;
 use lambda_inbox_tests::bank::{Bank, payment};
 use lambda_inbox_tests::stack::{built_template, deploy};
 use lambda_inbox_tests::{Emulator, Function, Queue};
@@ -9,7 +10,11 @@ use std::process::Command;
 use tempfile::NamedTempFile;
 
 #[tokio::test]
-async fn an_update_from_the_template_of_0_2_0_processes_each_waiting_message_once() {
+async fn an_update_from_the_last_releases_template_processes_each_waiting_message_once() {
+    let Some(released) = released_template() else {
+        is_left_out("the commit of 0.3.0: run `git fetch --unshallow`");
+        return;
+    };
     let emulator = Emulator::from_env();
     let mut bank = Bank::open().await;
     let architecture = std::env::consts::ARCH.replace("aarch64", "arm64");
@@ -18,8 +23,8 @@ async fn an_update_from_the_template_of_0_2_0_processes_each_waiting_message_onc
         format!("Architecture={architecture}"),
         "AlarmTopicArn=none".to_owned(),
     ];
-    let [old, new] = [template_of_0_2_0(), built_template()]
-        .map(|template| adapted_to_ministack(&template, &parameters));
+    let [old, new] =
+        [released, built_template()].map(|template| adapted_to_ministack(&template, &parameters));
     let name = emulator.unique("upgrade");
     let stack = deploy(&emulator, &name, &old, &parameters).await;
     let text = |name: &str| stack[name].as_str().unwrap();
@@ -57,13 +62,15 @@ async fn an_update_from_the_template_of_0_2_0_processes_each_waiting_message_onc
     queue.assert_dead_letters([]).await;
 }
 
-/// The template of release 0.2.0, with the current functions.
-fn template_of_0_2_0() -> String {
+/// The template of release 0.3.0 with the current functions, or `None` if the clone lacks that commit.
+fn released_template() -> Option<String> {
     let shown = Command::new("git")
-        .args(["show", "65e8ed65:template.yaml"])
+        .args(["show", "3a115e83:template.yaml"])
         .output()
         .unwrap();
-    assert!(shown.status.success(), "{shown:?}");
+    if !shown.status.success() {
+        return None;
+    }
     let mut template = String::from_utf8(shown.stdout).unwrap();
     let functions = std::env::var("LAMBDA_INBOX_FUNCTIONS").unwrap();
     // In the order of the template's functions.
@@ -76,7 +83,7 @@ fn template_of_0_2_0() -> String {
         let packed = format!("CodeUri: {functions}/{binary}.zip\n");
         template = template.replacen("CodeUri: .\n", &packed, 1);
     }
-    template
+    Some(template)
 }
 
 /// The physical ID of each of a stack's resources, by its logical ID.

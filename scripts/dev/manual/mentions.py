@@ -15,6 +15,7 @@ EXEMPT = (
     # What earlier releases wrote.
     "*/tests/formats/*.sql",
     "*/tests/formats/*.json",
+    "tests/template/released-*.yaml",
     # The check's own examples.
     "scripts/dev/manual/mentions.py",
 )

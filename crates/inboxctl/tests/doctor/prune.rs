@@ -14,7 +14,11 @@ fn a_retention_that_the_templates_prune_would_refuse_is_one_error() {
         assert_eq!((findings.len(), code), (1, Some(1)), "{report}");
         assert_has(
             findings[0]["seen"].as_str().unwrap(),
-            &["refuses to run", days, "18d (LAMBDA_INBOX_SOURCE_RETENTION)"],
+            &[
+                "refuses to run",
+                days,
+                "18d (LAMBDA_INBOX_SOURCE_RETENTION)",
+            ],
         );
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Said, assert_has, check, file, report};
 use serde_json::{Value, json};
-use std::process::Command;
+use std::path::Path;
 
 /// A healthy consumer of a stream that keeps its records for a week, and its prune.
 fn stack() -> Value {
@@ -424,12 +424,8 @@ fn keys_must_outlive_the_records_of_their_source() {
 /// Users keep that template for a stream or broker. `tests/deploy/test_sam.py` checks generated projects.
 #[test]
 fn the_template_of_0_2_0_is_healthy_with_each_source() {
-    let shown = Command::new("git")
-        .args(["show", "65e8ed65:template.yaml"])
-        .output()
-        .unwrap();
-    assert!(shown.status.success(), "{shown:?}");
-    let template = file("0.2.0.yaml", &String::from_utf8(shown.stdout).unwrap());
+    let template =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/template/released-0.2.0.yaml");
     let kafka = "arn:aws:kafka:eu-west-1:111122223333:cluster/shop/a-1,topic=sales,retention=7d";
     for (source, pollers) in [
         (

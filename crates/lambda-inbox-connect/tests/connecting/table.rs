@@ -4,7 +4,6 @@ use lambda_inbox_connect::setting::{Rule, Setting};
 use lambda_inbox_connect::table::{SECTIONS, all};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const BEGIN: &str = "<!-- Made from crates/lambda-inbox-connect/src/table.rs: edit it there. -->\n";
 const HEAD: &str = "| variable | default | meaning |\n|---|---|---|\n";
@@ -91,8 +90,6 @@ fn the_template_and_the_packages_name_only_variables_of_the_table() {
 /// Users keep that template for a stream or broker, and deploy the current functions with it.
 #[test]
 fn the_template_of_0_2_0_names_only_variables_of_the_table() {
-    let place = "65e8ed65:template.yaml";
-    let shown = Command::new("git").args(["show", place]).output().unwrap();
-    assert!(shown.status.success(), "{shown:?}");
-    assert_names_only_variables_of_the_table(place, &String::from_utf8(shown.stdout).unwrap());
+    let place = "tests/template/released-0.2.0.yaml";
+    assert_names_only_variables_of_the_table(place, &text(&root().join(place)));
 }
