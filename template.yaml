@@ -874,7 +874,8 @@ Parameters:
       by a comma. Before you switch queues, drain the old one.
     ConstraintDescription: >-
       must be standard, fifo, or the ARNs of one or two queues, separated by a comma without a space. Replace standard,keys=100d with
-      SourceQueue=standard KeyRetentionDays=100. For a stream or broker, keep the template of 0.2.0: see docs/upgrading.md
+      SourceQueue=standard KeyRetentionDays=100. For a stream or broker, keep the template of 0.2.0: see
+      docs/upgrading-older-releases.md
   FifoPriority:
     Type: String
     AllowedValues: [order, progress]

@@ -46,7 +46,7 @@ fn weaker_role(role: &RoleIsolation, defaults: &IsolationDefaults, database: &st
             "-- First upgrade all functions that use this role to this release. A handler that takes a\n\
              -- lock and then reads can fail at the stricter level, so set its inbox to read committed.\n\
              ALTER ROLE {}{place} RESET default_transaction_isolation;\n\
-             -- Open sessions keep the old level, so terminate them: see docs/upgrading-from-0.1.md.",
+             -- Open sessions keep the old level, so terminate them: see docs/upgrading-older-releases.md.",
             quote(&role.role)
         ),
     }
