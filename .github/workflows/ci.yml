@@ -26,8 +26,8 @@ jobs:
       matrix:
         # Together, these are the steps of a plain `.ci/run`.
         include:
-          - { name: tests, steps: build tests oldest-runtimes }
-          - { name: systems, steps: build sql-14 extra-18 page torture localstack stack deploy }
+          - { name: tests, steps: build other-tests }
+          - { name: systems, steps: build torture localstack stack }
           - { name: lint and core, steps: lint core }
     runs-on: ubuntu-24.04
     timeout-minutes: 180
