@@ -435,8 +435,8 @@ DECLARE
     enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
-        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in '
-            'docs/guide/deploying.md', inbox;
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "The table was restored on its own" in '
+            'docs/runbooks/restore.md', inbox;
     END IF;
     IF enabled IS NULL THEN
         EXECUTE format(

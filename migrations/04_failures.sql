@@ -80,7 +80,7 @@ BEGIN
     END IF;
 END $$;
 
--- Only release 0.2 calls this function. It can't get another argument, because that release's role script grants it by its signature.
+-- Nothing calls this function any more. The role script of 0.3.0 grants it by its signature, and that script runs after a rollback.
 CREATE OR REPLACE FUNCTION lambda_inbox.log_failure(
     consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
 ) RETURNS void

@@ -44,7 +44,7 @@ BEGIN
 END $$;
 
 -- calls_of_message() is only slower without this index. So we don't build it on a table of more than 32 MB, where it would block calls
--- for long enough to lose their results. docs/upgrading.md has the statement that builds it concurrently.
+-- for long enough to lose their results. The statement that builds it concurrently is in docs/upgrading-older-releases.md.
 DO $$
 BEGIN
     IF to_regclass('lambda_inbox.inbox_call_message') IS NULL AND pg_relation_size('lambda_inbox.inbox_call') <= 32 * 1024 * 1024 THEN

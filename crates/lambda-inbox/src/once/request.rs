@@ -18,7 +18,7 @@ const NOT_JSON: &str = "its request cannot be converted to JSON: use only string
     the keys of a map";
 
 const OLD_FORM: &str = "its request must be a struct, a map or a list: pass the request, and keep \
-    the old ID as `.id(..)`, as in `once(tx, name, &request, call).id(id)`. docs/upgrading.md says \
+    the old ID as `.id(..)`, as in `once(tx, name, &request, call).id(id)`. docs/upgrading-older-releases.md says \
     when a call may drop it";
 
 /// A call, or a check of whether it was made.
