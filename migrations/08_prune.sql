@@ -1,5 +1,5 @@
--- The prune deletes expired keys, results, failures and sent messages, in batches, and reads the figures for its metrics. The prune
--- functions of all languages call these functions. See docs/guide/pruning.md.
+-- These functions delete expired keys, results, failures and sent messages, and read the figures for the prune's metrics. pg_cron calls
+-- them directly, and the prune functions of all languages through 08_prune_run.sql. See docs/guide/pruning.md.
 --
 -- Statistics are missing after a restore, and don't reflect a new consumer or a sudden backlog. So the functions' settings make Postgres
 -- read an index in its order. That inflates the estimated costs, so they also disable JIT.
@@ -178,8 +178,8 @@ BEGIN
     IF NOT lambda_inbox.may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here, and
-    -- this statement would overwrite the retentions that other deployments have recorded.
+    -- A run of the prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here,
+    -- and this statement would overwrite the retentions that other deployments have recorded.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM lambda_inbox.note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;
@@ -271,6 +271,21 @@ BEGIN
     RETURN json_build_object('rows', total, 'next', NULL, 'stopped', NULL)::text;
 END $$;
 
+-- Lists each consumer that has keys in the table inbox, with the age of its oldest key.
+CREATE OR REPLACE FUNCTION lambda_inbox.oldest_keys() RETURNS TABLE (consumer text, seconds float8)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $$
+    -- Jumps from one consumer to the next in the index.
+    WITH RECURSIVE present AS (
+        (SELECT consumer, processed_at FROM lambda_inbox.inbox ORDER BY consumer, processed_at LIMIT 1)
+        UNION ALL
+        SELECT further.* FROM present, LATERAL (
+            SELECT i.consumer, i.processed_at FROM lambda_inbox.inbox AS i WHERE i.consumer > present.consumer
+            ORDER BY i.consumer, i.processed_at LIMIT 1) AS further
+    )
+    SELECT consumer, date_part('epoch', now() - processed_at) FROM present
+$$;
+
 -- Returns JSON with what is left after a prune of these consumers, or of all if that is null. Ages are in seconds, and null without a row.
 --
 --   oldest_seconds              The age of their oldest key in the table inbox.
@@ -291,17 +306,9 @@ DECLARE
     outbox json;
     time_ordered json;
 BEGIN
-    -- Jumps from one consumer to the next in the index.
-    WITH RECURSIVE present AS (
-        (SELECT consumer, processed_at FROM lambda_inbox.inbox ORDER BY consumer, processed_at LIMIT 1)
-        UNION ALL
-        SELECT further.* FROM present, LATERAL (
-            SELECT i.consumer, i.processed_at FROM lambda_inbox.inbox AS i WHERE i.consumer > present.consumer
-            ORDER BY i.consumer, i.processed_at LIMIT 1) AS further
-    )
-    SELECT max(age) FILTER (WHERE consumers IS NULL OR consumer = ANY (consumers)) AS age,
-        coalesce(json_agg(json_build_object('consumer', consumer, 'oldest_seconds', age) ORDER BY age DESC), '[]') AS list
-    INTO keys FROM present, date_part('epoch', now() - processed_at) AS age;
+    SELECT max(seconds) FILTER (WHERE consumers IS NULL OR consumer = ANY (consumers)) AS age,
+        coalesce(json_agg(json_build_object('consumer', consumer, 'oldest_seconds', seconds) ORDER BY seconds DESC), '[]') AS list
+    INTO keys FROM lambda_inbox.oldest_keys();
 
     IF to_regclass('lambda_inbox.inbox_failure') IS NOT NULL THEN
         IF consumers IS NULL THEN

@@ -7,12 +7,16 @@
 GRANT EXECUTE ON FUNCTION
     lambda_inbox.accept_call(uuid, text),
     lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text),
+    lambda_inbox.begin_prune(jsonb),
     lambda_inbox.calls_of_message(text, integer),
     lambda_inbox.check_consumer(text, text, text, text[]),
     lambda_inbox.check_prune(text[], text),
+    lambda_inbox.check_source_retention(jsonb, text[]),
     lambda_inbox.claim_set(text, jsonb, interval, interval),
+    lambda_inbox.delete_in_slices(jsonb, integer, timestamp with time zone),
     lambda_inbox.delete_results(text[], timestamp with time zone, boolean, integer, text),
     lambda_inbox.end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean),
+    lambda_inbox.end_prune(jsonb),
     lambda_inbox.failed_before(text, uuid[]),
     lambda_inbox.find_unsent(text, text),
     lambda_inbox.flush(),
@@ -34,10 +38,12 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.note_reader(text, text, text),
     lambda_inbox.note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean),
     lambda_inbox.note_sent(uuid[], text[], bytea[]),
+    lambda_inbox.oldest_keys(),
     lambda_inbox.other_readers(text, text, text),
     lambda_inbox.outbox_backlog(),
     lambda_inbox.outbox_id(text, text, text, bytea, text, integer),
     lambda_inbox.parked_backlog(text[]),
+    lambda_inbox.prune_batch(jsonb, double precision),
     lambda_inbox.prune_figures(text[]),
     lambda_inbox.prune_turns(text[], text),
     lambda_inbox.publish(text, text, jsonb, text, integer, text, boolean, integer),
@@ -128,7 +134,7 @@ BEGIN
     END LOOP;
 END $$;
 
--- prune() calls both note_prune() and delete_results(), so a role with its own grant on the first also needs the second.
+-- Every prune calls note_prune(), so a role with its own grant on that function also needs the prune's newer functions.
 DO $$
 DECLARE
     grantee regrole;
@@ -137,6 +143,7 @@ BEGIN
         SELECT DISTINCT acl.grantee FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS acl
         WHERE p.oid = 'lambda_inbox.note_prune(text, float8, timestamptz)'::regprocedure AND acl.grantee NOT IN (0, p.proowner)
     LOOP
-        EXECUTE 'GRANT EXECUTE ON FUNCTION lambda_inbox.delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
+        EXECUTE 'GRANT EXECUTE ON FUNCTION lambda_inbox.begin_prune, lambda_inbox.check_source_retention, lambda_inbox.delete_in_slices, '
+            'lambda_inbox.delete_results, lambda_inbox.end_prune, lambda_inbox.oldest_keys, lambda_inbox.prune_batch TO ' || grantee::text;
     END LOOP;
 END $$;

@@ -257,15 +257,15 @@ DO $$ BEGIN
   DROP TABLE IF EXISTS inbox, inbox_by_time, inbox_call, inbox_failure, inbox_parked, inbox_reader, inbox_retention,
     inbox_two_phase, migration, outbox, outbox_salt;
   DROP SEQUENCE IF EXISTS inbox_flush, outbox_position;
-  DROP FUNCTION IF EXISTS accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set,
-    commit_in_two_phases, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune,
-    has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit,
-    limit_statement_time, lock_call, lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now,
-    members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, open_transactions, other_readers, outbox_backlog,
-    outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish,
-    publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call,
-    seconds_of, session_waits, shared_names, source_of, stop_retry, stored_id, take_from, take_records,
-    unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;
+  DROP FUNCTION IF EXISTS accept_call, begin_call, begin_prune, calls_of_message, check_consumer, check_prune, check_source_retention,
+    claim, claim_message, claim_set, commit_in_two_phases, delete_in_slices, delete_results, end_call, end_prune, failed_before,
+    find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting,
+    judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failed_attempt,
+    log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader,
+    note_record, note_sent, oldest_keys, open_transactions, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published,
+    prove, prune, prune_batch, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates,
+    refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, session_waits, shared_names, source_of, stop_retry,
+    stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;
   -- Only schema versions before 33 have these.
   DROP FUNCTION IF EXISTS find_attempt, prune_calls, prune_results;
   DROP SCHEMA lambda_inbox;

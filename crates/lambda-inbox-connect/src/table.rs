@@ -156,7 +156,7 @@ table! {
         RETENTION_PER_CONSUMER = "LAMBDA_INBOX_RETENTION_PER_CONSUMER",
             Text("consumers with durations, such as edi-invoic=35d,payments=14d");
         /// The [consumers](../guide/pruning.md#pruning-specific-consumers) whose keys and failures
-        /// are pruned. The prune requires this list. In Rust, `*` means all consumers.
+        /// are pruned. The prune requires this list, or `*` for all.
         PRUNE_CONSUMERS = "LAMBDA_INBOX_PRUNE_CONSUMERS", Text("names of consumers, such as payments,edi-invoic");
         /// The prune function
         /// [sends pending outbox messages](../guide/pruning.md#the-prune-function) to these queues

@@ -10,7 +10,6 @@ use crate::settings::FunctionSettings;
 use crate::streams::RecordsOutliveKeys;
 use crate::time_left::work_deadline;
 use lambda_inbox_connect::chain;
-use lambda_inbox_connect::table::PRUNE_CONSUMERS;
 use lambda_inbox_store::{PruneError, PruneReport, Pruner};
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Serialize};
@@ -80,11 +79,10 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
     let report = pruner.run(&mut connection, until).await?;
     metrics::record_prune(&report);
     log_report(&report);
-    let warning = report
-        .wrong_name
-        .clone()
-        .or_else(|| no_keys_warning(&report));
-    warnings.extend(warning.inspect(|text| tracing::warn!("{text}")));
+    for warning in &report.warnings {
+        tracing::warn!("{warning}");
+        warnings.push(warning.clone());
+    }
     Ok(PruneAnswer { report, warnings })
 }
 
@@ -115,23 +113,6 @@ async fn check_sources(settings: &FunctionSettings) -> Result<(), FunctionError>
             false => too_short.into(),
         }
     })
-}
-
-/// Returns a warning if the consumers to prune have no keys, although other consumers do. The name
-/// may be misspelt, but this is not an error, because the consumer may simply not have processed a
-/// message yet.
-fn no_keys_warning(report: &PruneReport) -> Option<String> {
-    let time_ordered = report.time_ordered.as_ref();
-    let has_keys = !report.consumers.is_empty()
-        || time_ordered.is_some_and(|table| table.rows > 0 || table.oldest_seconds.is_some());
-    if has_keys || report.other_consumers.is_empty() {
-        return None;
-    }
-    let text = format!(
-        "the consumers to prune have no keys, but others have ({}); check their names in {PRUNE_CONSUMERS} or --consumer",
-        report.other_consumers.join(", ")
-    );
-    Some(text)
 }
 
 fn log_report(report: &PruneReport) {

@@ -30,7 +30,7 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
     --print             change nothing, and print a script for psql
     --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
   prune                 delete old keys, failures and sent messages in DATABASE_URL, without confirmation
-    --consumer NAME     the consumer to prune; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)
+    --consumer NAME     the consumer to prune, or '*' for all; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)
     --retention TIME    how long to keep keys, such as 28d; 12 hours are added (default: LAMBDA_INBOX_RETENTION)
     --source-retention TIME
                         how long a message can be redelivered, such as 18d (default: LAMBDA_INBOX_SOURCE_RETENTION)

@@ -7,14 +7,15 @@ const { OUTDATED, isOutdatedSql } = require('../core/postgres/version');
 
 /** @import { Run } from './connection.js' */
 
-/** No such schema, table or function. */
+/** No such schema or table. */
 const MIGRATE = '; run the migrations (`npx --no-install lambda-inbox migrate`), and check the name of the schema';
 
 /** @type {Record<string, string>} */
 const FIXES = {
   '3F000': MIGRATE,
   '42P01': MIGRATE,
-  42883: MIGRATE,
+  // No such function.
+  42883: `; ${OUTDATED}`,
   42501: "; connect as the tables' owner, or grant the role the privileges in roles/prune.sql",
 };
 

@@ -3,15 +3,17 @@ export type Handler<Answer> = (event?: unknown, context?: { getRemainingTimeInMi
 
 /** Each option overrides its environment variable. Durations are strings such as `28d` or `1d 12h`, and `m` means minutes. */
 export interface PruneOptions {
-  /** The consumers whose keys and failures are deleted. Required unless LAMBDA_INBOX_PRUNE_CONSUMERS is set. */
+  /** The consumers whose keys and failures are deleted, or `['*']` for all. Required unless LAMBDA_INBOX_PRUNE_CONSUMERS is set. */
   consumers?: readonly string[] | undefined;
   /**
    * How long to keep keys; 12 hours are added. A message that is redelivered after its key was deleted is processed again. Required unless
    * LAMBDA_INBOX_RETENTION is set.
    */
   retention?: string | undefined;
+  /** Overrides `retention` for individual consumers, as in `{ edi: '35d' }`. Defaults to LAMBDA_INBOX_RETENTION_PER_CONSUMER. */
+  retentionPerConsumer?: Readonly<Record<string, string>> | undefined;
   /**
-   * How long a message can be redelivered: the retention of the queue or stream plus that of its DLQ. A shorter `retention` is rejected.
+   * How long a message can be redelivered: the retention of the queue or stream plus that of its DLQ. A shorter retention is rejected.
    * Required unless LAMBDA_INBOX_SOURCE_RETENTION is set.
    */
   sourceRetention?: string | undefined;
@@ -30,11 +32,13 @@ export interface PruneAnswer {
   finished: boolean;
   stopped: 'deadline' | 'another_runner' | 'locked' | null;
   dry_run: boolean;
-  /** Only in a dry run: the retention in effect, from the option or the variable. */
+  /** Only in a dry run without `*` or retentions for individual consumers: the retention in effect, from the option or the variable. */
   retention_seconds?: number;
+  /** Only in a dry run: each pruned consumer that has keys, with its retention plus 12 hours, and the number of its expired keys. */
+  consumers?: { consumer: string; kept_seconds: number; rows: number; oldest_seconds: number | null }[];
   /** The age of the oldest key of these consumers. */
   oldest_seconds: number | null;
-  /** The configured consumers that have at least one key. */
+  /** The pruned consumers that have at least one key. */
   consumers_with_keys?: string[];
   warnings: string[];
 }

@@ -53,7 +53,7 @@ function checkEvent(event) {
 /** @type {(settings: PruneSettings, until: number) => Promise<PruneAnswer>} */
 async function pruneAndReport(settings, until) {
   const began = Date.now();
-  const { answer, figures } = await connected(until, (run) => prune(run, settings, false, until));
+  const { answer, report } = await connected(until, (run) => prune(run, settings, false, until));
   const { rows, finished, stopped, warnings } = answer;
   const [log, seconds] = [jsonLog(), (Date.now() - began) / 1000];
   for (const warning of warnings) log('warn', warning);
@@ -63,12 +63,12 @@ async function pruneAndReport(settings, until) {
     rows,
     partitions_dropped: 0,
     oldest_key: answer.oldest_seconds ?? 0,
-    rows_left: figures.rows_left,
-    finished: Number(finished && !figures.warning),
-    oldest_transaction: figures.oldest_transaction_seconds ?? 0,
+    rows_left: report.rows_left,
+    finished: Number(finished && !report.wrong_name),
+    oldest_transaction: report.oldest_transaction_seconds ?? 0,
     duration: seconds,
     // If the figures are missing, a 0 would end an alarm.
-    ...(figures.records && { parked_records: figures.records.parked, oldest_waiting_record: figures.records.oldest_seconds }),
+    ...(report.records && { parked_records: report.records.parked, oldest_waiting_record: report.records.oldest_seconds }),
   });
   return answer;
 }

@@ -19,14 +19,15 @@ const { schemaName } = require('../core/ground/sql');
 const OF_PRUNE = {
   consumers: 'PRUNE_CONSUMERS',
   retention: 'RETENTION',
+  retentionPerConsumer: 'RETENTION_PER_CONSUMER',
   sourceRetention: 'SOURCE_RETENTION',
   failureRetention: 'FAILURE_RETENTION',
   outboxRetention: 'OUTBOX_RETENTION',
   publishTo: 'PUBLISH_TO',
 };
 
-/** Rust's prune keeps keys longer or refuses to run because of these, so ignoring them could delete a key too early. */
-const ONLY_OF_RUST = ['RETENTION_PER_CONSUMER', 'QUEUE_RETENTION', 'QUEUES', 'STREAMS'];
+/** Rust's prune refuses to run because of these, so ignoring them could delete a key too early. */
+const ONLY_OF_RUST = ['QUEUE_RETENTION', 'QUEUES', 'STREAMS'];
 
 /**
  * `spell` gives an option's name as its user writes it.
@@ -52,9 +53,11 @@ function pruneSettings(options, spell = (option) => option) {
   };
   return {
     /** @type {string[]} */
-    consumers: read('consumers', consumersOf, { say: 'list the consumers to prune, such as payments' }),
+    consumers: read('consumers', consumersOf, { say: 'list the consumers to prune, such as payments, or * for all' }),
     /** @type {number} */
     retention: read('retention', secondsOf, { say: 'specify how long keys are kept, such as 28d' }),
+    /** @type {Record<string, number>} */
+    retentionPerConsumer: read('retentionPerConsumer', retentionsOf, { value: '' }),
     /** @type {number} */
     sourceRetention: read('sourceRetention', secondsOf, {
       say: 'specify how long a message can be redelivered, such as 18d for 4 days in its queue and 14 in the dead-letter queue',
@@ -79,8 +82,24 @@ function listOf(value, name) {
 function consumersOf(value, name) {
   const consumers = listOf(value, name);
   if (!consumers.length) throw new TypeError(`${name} names no consumer`);
-  for (const consumer of consumers) checkConsumer(consumer);
+  if (!consumers.includes('*')) consumers.forEach(checkConsumer);
+  else if (consumers.length > 1) throw new TypeError(`${name} must be either * or a list of names`);
   return consumers;
+}
+
+/** @type {(value: unknown, name: string) => Record<string, number>} */
+function retentionsOf(value, name) {
+  const problem = `${name} must give each consumer a duration, such as edi=35d,payments=20d, or an object with these in code`;
+  if (typeof value !== 'string' && Object.getPrototypeOf(value) !== Object.prototype) throw new TypeError(problem);
+  const entries = typeof value === 'string' ? listOf(value, name).map((entry) => entry.split(/\s*=\s*/)) : Object.entries(Object(value));
+  return Object.fromEntries(
+    entries.map((entry) => {
+      if (entry.length !== 2) throw new TypeError(problem);
+      const [consumer, duration] = entry;
+      checkConsumer(consumer);
+      return [consumer, secondsOf(duration, `the value for ${consumer} in ${name}`)];
+    }),
+  );
 }
 
 /** @type {(value: unknown, name: string) => Address[]} */

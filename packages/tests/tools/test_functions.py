@@ -338,7 +338,7 @@ class Functions:
 
     def test_old_failures_and_sent_messages_go_by_their_own_retentions(self):
         for consumer in "payments", "orders":
-            self.execute("SELECT lambda_inbox.log_failure(%s, 'q', 'k', 'm', 'failed', NULL, 'why', 1)", [consumer])
+            self.execute("SELECT lambda_inbox.log_failed_attempt(%s, 'q', 'k', 'm', 'failed', NULL, 'why', 1, NULL)", [consumer])
         self.execute("UPDATE lambda_inbox.inbox_failure SET failed_at = now() - interval '29 days'")
         self.publish("arn:aws:sqs:eu-central-1:123456789012:next", 2)
         self.execute("UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now() - interval '6 days' WHERE body = '1'")
@@ -353,6 +353,27 @@ class Functions:
         self.prune(options={"consumers": ["orders"], "retention": "39d 24h", "source_retention": "30d"}, SOURCE_RETENTION="50d")
         self.assertEqual(self.keys(), ["orders 39 days 1", "payments 41 days 1"])
 
+    def test_a_prune_of_all_consumers_keeps_each_ones_own_retention(self):
+        self.addCleanup(self.execute, "DELETE FROM lambda_inbox.inbox_retention")
+        self.prune(PRUNE_CONSUMERS="declared", RETENTION="60d")
+        for consumer in "payments", "edi", "declared":
+            self.add_keys(consumer, "30 days")
+            self.add_keys(consumer, "90 days")
+        answer = self.prune(PRUNE_CONSUMERS=" * ", RETENTION_PER_CONSUMER="edi = 34d 12h, absent=20d,")
+        self.assertEqual(self.keys(), ["declared 30 days 1", "edi 30 days 1"])
+        self.assertEqual((answer["rows"], sorted(answer["consumers_with_keys"]), answer["warnings"]), (4, ["declared", "edi"], []))
+        self.prune(options={"consumers": ["*"], "retention_per_consumer": {"edi": "20d"}}, RETENTION_PER_CONSUMER="edi=35d")
+        self.assertEqual(self.keys(), ["declared 30 days 1"])
+
+    def test_a_dry_run_reports_a_single_retention_only_if_no_consumer_can_have_another(self):
+        self.add_keys("payments", "25 days")
+        for variables, days, rows in ({"RETENTION_PER_CONSUMER": "payments=20d"}, 20.5, 1), ({"PRUNE_CONSUMERS": "*"}, 28.5, 0):
+            self.execute("DELETE FROM lambda_inbox.inbox_retention")
+            answer = self.prune({"dry_run": True}, **variables)
+            (entry,) = answer["consumers"]
+            self.assertEqual((entry["consumer"], entry["kept_seconds"] / 86_400, entry["rows"]), ("payments", days, rows))
+            self.assertNotIn("retention_seconds", answer)
+
     def test_wrong_settings_delete_nothing_and_name_the_fix(self):
         self.add_keys("payments", "90 days")
         for expected, variables in [
@@ -361,7 +382,14 @@ class Functions:
             ("LAMBDA_INBOX_RETENTION) must be a text such as 14d", {"RETENTION": "28"}),
             ("keep keys for 18 days or more", {"RETENTION": "17d"}),
             ("increase LAMBDA_INBOX_RETENTION to keep keys for 1 day or more", {"RETENTION": "1h", "SOURCE_RETENTION": "2h"}),
-            ("LAMBDA_INBOX_RETENTION_PER_CONSUMER works only in the prune for Rust", {"RETENTION_PER_CONSUMER": "payments=100d"}),
+            ("LAMBDA_INBOX_QUEUE_RETENTION works only in the prune for Rust", {"QUEUE_RETENTION": "100d"}),
+            ("must be either * or a list of names", {"PRUNE_CONSUMERS": "payments,*"}),
+            ("increase the value for payments in LAMBDA_INBOX_RETENTION_PER_CONSUMER", {"RETENTION_PER_CONSUMER": "payments=17d"}),
+            ("must give each consumer a duration, such as edi=35d", {"RETENTION_PER_CONSUMER": "100d"}),
+            ("must give each consumer a duration, such as edi=35d", {"RETENTION_PER_CONSUMER": "orders=99d;payments=100d"}),
+            ("must give each consumer a duration, such as edi=35d", {"options": {"retention_per_consumer": ["payments=100d"]}}),
+            ("must be a text such as 14d", {"RETENTION_PER_CONSUMER": "payments=100"}),
+            ("consumer's name must be", {"RETENTION_PER_CONSUMER": "*=100d"}),
             ("LAMBDA_INBOX_PUBLISH_TO) must name each queue or topic by its ARN", {"PUBLISH_TO": "next"}),
             ("run the migrations", {"SCHEMA": self.schema}),
         ]:

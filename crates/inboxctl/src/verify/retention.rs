@@ -49,8 +49,8 @@ pub(super) async fn check(
     let required_with_redrive =
         required_retention + dlq_retention.saturating_sub(lifetime.dead_letters);
     if key_retention >= required_retention {
-        // Only the Node and Python prune functions report `retention_seconds`. They always list
-        // their consumers explicitly, in a variable or in code.
+        // The Node and Python prune functions report `retention_seconds` only if they list their
+        // consumers, which they may do in code.
         let has_consumer_list = response["retention_seconds"].is_number()
             || settings.retention().pruned_consumers().is_some();
         let prune = PruneFunction {
@@ -88,8 +88,8 @@ pub(super) async fn check(
 }
 
 /// Returns how long the consumer's keys are kept, including the 12-hour grace period that every
-/// prune adds to the retention. The Rust prune function reports that for each consumer, whereas the
-/// Node and Python functions report a single retention without the grace period.
+/// prune adds to the retention. A prune function reports that for each consumer, but the Node and
+/// Python functions of 0.3.0 only report a single retention without the grace period.
 fn reported_retention(response: &Value, consumer: &str) -> Option<Duration> {
     let duration = |seconds: &Value| Duration::try_from_secs_f64(seconds.as_f64()?).ok();
     if let Some(retention) = duration(&response["retention_seconds"]) {

@@ -37,7 +37,7 @@ async fn it_deletes_no_key_of_another_consumer_and_warns_if_its_own_has_none() {
     let mut function = for_payments(&world).start().await.unwrap();
     let report = answer(function.invoke(&json!({})).await);
     let warning = report["warnings"][0].as_str().unwrap();
-    assert!(warning.contains("others have (refunds)"), "{warning}");
+    assert!(warning.contains("there are keys of refunds"), "{warning}");
     let other = json!({"consumers": ["refunds"], "force": true});
     let refusal = error(function.invoke(&other).await);
     assert!(refusal.contains("refunds is not in"), "{refusal}");

@@ -2,8 +2,8 @@
 //! of rows read for each bar is limited.
 
 use super::Inspector;
+use super::sql::oldest_key_per_consumer_sql;
 use super::status::Count;
-use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Schema, time_ordered_table};
 use crate::tables::time_ordered;
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,10 @@
 //! Collects facts about the database for `inboxctl doctor`, which then checks them for problems.
 
 use super::privileges::{MissingPrivileges, missing_privileges};
+use super::sql::oldest_key_per_consumer_sql;
 use super::{Inspector, IsolationDefaults, Load, owners, query_one};
 use crate::outbox::oldest_published_at_sql;
-use crate::prune::GRACE;
-use crate::prune::retention::{Retention, RetentionParams};
-use crate::prune::sql::oldest_key_per_consumer_sql;
+use crate::prune::{GRACE, Retention};
 use crate::schema::Schema;
 use crate::sql::literal::Arguments;
 use crate::tables::partitions::days_covered_sql;
@@ -288,7 +287,6 @@ impl Inspector<'_> {
     }
 
     async fn oldest_keys(&mut self, retention: &Retention) -> sqlx::Result<Vec<KeyAge>> {
-        let retention_params = RetentionParams::new(retention);
         let sql = format!(
             "SELECT consumer, seconds AS oldest_seconds, 0 AS kept_seconds \
              FROM ({}) AS present (consumer, oldest, seconds)",
@@ -307,9 +305,7 @@ impl Inspector<'_> {
             let declared_seconds = declared
                 .get(&age.consumer)
                 .map_or(0.0, |seconds| seconds + GRACE.as_secs_f64());
-            age.kept_seconds = retention_params
-                .seconds_for(&age.consumer)
-                .max(declared_seconds);
+            age.kept_seconds = retention.kept_seconds(&age.consumer).max(declared_seconds);
         }
         Ok(ages)
     }

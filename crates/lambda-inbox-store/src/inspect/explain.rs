@@ -3,9 +3,9 @@
 use super::by_id::{ProcessedKey, id_variants, key_columns};
 use super::failures::is_log_used_sql;
 use super::search::{Found, Search};
+use super::sql::oldest_key_per_consumer_sql;
 use super::{Inspector, format_utc_sql, query_one, query_rows};
 use crate::key::stored_id;
-use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::execute;
 use crate::sql::literal::Arguments;

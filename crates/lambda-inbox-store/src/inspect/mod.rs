@@ -28,6 +28,7 @@ mod row_security;
 mod search;
 mod sequences;
 mod session;
+mod sql;
 mod status;
 
 pub use by_id::ProcessedKey;
@@ -60,8 +61,8 @@ pub use {
     outbox::{Destination, Published, Waiting, published, waiting},
 };
 
-use crate::prune::sql::INDEX_ORDER_SETTINGS;
 use crate::schema::Schema;
+use crate::sql::INDEX_ORDER_SETTINGS;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::template::Template;

@@ -1,9 +1,9 @@
 //! Finds existing keys, so that operators can see what a consumer's keys look like.
 
 use super::by_id::{ProcessedKey, key_columns};
+use super::sql::oldest_key_per_consumer_sql;
 use super::status::COUNT_MAX;
 use super::{Inspector, query_rows};
-use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::literal::Arguments;
 use crate::tables::time_ordered;

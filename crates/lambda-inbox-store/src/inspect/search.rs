@@ -5,8 +5,8 @@
 //! time, until it times out. It starts with the newest rows, because most searches are for recent
 //! messages.
 
+use super::sql::{from_epoch_micros_sql, to_epoch_micros_sql};
 use super::{Inspector, format_utc_sql, query_one, query_rows};
-use crate::prune::sql::{from_epoch_micros_sql, to_epoch_micros_sql};
 use crate::sql::literal::Arguments;
 use crate::tables::partitions::is_timeout_or_deadlock;
 use serde::Deserialize;

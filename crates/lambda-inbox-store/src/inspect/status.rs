@@ -2,9 +2,9 @@
 //! cost of each query is independent of the number of keys.
 
 use super::failures::is_log_used_sql;
+use super::sql::oldest_key_per_consumer_sql;
 use super::{Inspector, format_utc_sql, query_one};
 use crate::outbox::oldest_published_at_sql;
-use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::fetch;
 use crate::sql::literal::Arguments;

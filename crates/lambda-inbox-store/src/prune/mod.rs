@@ -7,15 +7,10 @@
 //! The prune runs concurrently with claims: it deletes in short transactions, it skips locked rows,
 //! and it takes no table lock that a claim would wait for. `run.rs` has the steps of a run.
 
-mod calls;
-mod declared;
-mod delete;
 mod partitions;
-mod remaining;
 mod report;
-pub(crate) mod retention;
+mod retention;
 mod run;
-pub(crate) mod sql;
 
 pub use report::{
     ConsumerPruned, ParkedBacklog, PartitionPruned, PruneReport, Stopped, TablePruned,
@@ -62,11 +57,11 @@ impl Pruner {
         })
     }
 
-    /// Prunes until no expired rows remain, or until another batch might not finish before `until`.
+    /// Prunes until no expired rows remain, or until the deadline `until`.
     ///
     /// The run first creates the time-ordered table's upcoming partitions and drops its expired
-    /// ones. It then deletes keys one consumer at a time, starting with the consumer that has the
-    /// oldest key, and finally prunes the failure log and the outbox.
+    /// ones. Then each consumer's keys, the failure log and the outbox take turns, one batch at a
+    /// time. If a table is locked, the run leaves it and continues with the others.
     ///
     /// Concurrent runs are safe, because their batches take turns on an advisory lock. A run that
     /// waits two seconds for that lock stops, and reports [`Stopped::AnotherRunner`].
@@ -83,8 +78,12 @@ impl Pruner {
         connection: &mut PgConnection,
         until: Instant,
     ) -> Result<PruneReport, PruneError> {
-        let run = run::Run::new(self, connection, until);
-        timeout_at(until + RESPONSE_GRACE_PERIOD, run.run())
+        let run = run::Run {
+            pruner: self,
+            connection,
+            until,
+        };
+        timeout_at(until + RESPONSE_GRACE_PERIOD, run.prune())
             .await
             .map_err(|_| PruneError::NoAnswer)?
     }
@@ -113,6 +112,10 @@ pub struct PrunerBuilder(Pruner);
 
 impl PrunerBuilder {
     /// Sets the maximum number of rows that one transaction deletes. The default is 5,000.
+    ///
+    /// A batch also deletes up to four times as many results of calls, so lower this if each
+    /// message stores megabytes. On PostgreSQL 15 with two busy cores and a cold cache, pruning
+    /// 20,000 incompressible results of 50 KB took 15 to 21 s and wrote 1 GB of WAL.
     pub fn batch_rows(mut self, batch_rows: u32) -> Self {
         self.0.batch_rows = batch_rows;
         self

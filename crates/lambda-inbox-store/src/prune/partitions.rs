@@ -9,23 +9,33 @@
 //! Source: PostgreSQL documentation, ALTER TABLE, "DETACH PARTITION".
 
 use super::report::{PartitionPruned, Stopped, TimeOrderedPruned};
-use super::retention::RetentionParams;
-use super::run::Run;
-use crate::schema::time_ordered_table;
-use crate::sql::{execute, milliseconds};
-use crate::tables::ddl::{commit_or_roll_back, retry_delays, run_or_roll_back};
+use super::retention::KeptSeconds;
+use crate::schema::{Schema, time_ordered_table};
+use crate::sql::{INDEX_ORDER_SETTINGS, execute, milliseconds};
+use crate::tables::ddl::{
+    self, LOCK_TIMEOUT, Timeouts, commit_or_roll_back, retry_delays, run_or_roll_back,
+};
 use crate::tables::partitions::{
     Partition, PartitionsError, State, attach_sql, create_missing_partitions,
     is_timeout_or_deadlock, list_partitions,
 };
 use sqlx::postgres::PgRow;
-use sqlx::{AssertSqlSafe, FromRow};
+use sqlx::{AssertSqlSafe, FromRow, PgConnection};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The lowest `statement_timeout` that is set for the session. A shorter timeout could cancel the
 /// RESET that is meant to remove it, and would then stay in effect.
 const SESSION_TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
+/// Maintains the partitions during one run of the prune.
+pub(super) struct PartitionPruner<'a> {
+    pub(super) connection: &'a mut PgConnection,
+    pub(super) schema: &'a Schema,
+    pub(super) kept_seconds: &'a KeptSeconds,
+    pub(super) dry_run: bool,
+    pub(super) until: Instant,
+}
 
 /// The result of trying to drop a partition.
 enum DropResult {
@@ -45,16 +55,20 @@ fn is_in_use(error: &sqlx::Error) -> bool {
     is_timeout_or_deadlock(error) || matches!(code.as_deref(), Some("55000" | "42P01"))
 }
 
-impl Run<'_> {
+impl PartitionPruner<'_> {
     /// Creates the upcoming partitions and drops the expired ones, oldest first. Also handles
     /// partitions that an interrupted run left detached or half detached ("detach pending" in
-    /// Postgres). A dry run changes nothing.
+    /// Postgres). A dry run changes nothing. The result includes the reason if expired partitions
+    /// were left for the next run.
     ///
     /// A partition can only be dropped as a whole, so a consumer's expired keys remain until all
     /// other keys in the partition have expired too. This uses more space, but never deletes a key
     /// early.
-    pub(super) async fn maintain_partitions(&mut self) -> Result<(), PartitionsError> {
-        let dry_run = self.pruner.dry_run;
+    pub(super) async fn maintain_partitions(
+        mut self,
+    ) -> Result<(TimeOrderedPruned, Option<Stopped>), PartitionsError> {
+        let dry_run = self.dry_run;
+        let mut stopped = None;
         let mut pruned = TimeOrderedPruned::default();
         if !dry_run {
             pruned.created = create_missing_partitions(self.connection, self.schema).await?;
@@ -67,7 +81,7 @@ impl Run<'_> {
                 continue;
             }
             if self.time_left().is_zero() {
-                self.record_stop(Stopped::Deadline);
+                stopped = Some(Stopped::Deadline);
                 break;
             }
             match self.try_drop(&partition).await {
@@ -84,13 +98,10 @@ impl Run<'_> {
             }
         }
         if !pruned.in_use.is_empty() {
-            self.record_stop(Stopped::Locked);
+            stopped.get_or_insert(Stopped::Locked);
         }
         pruned.rows = pruned.dropped.iter().map(|partition| partition.rows).sum();
-        self.report.rows += pruned.rows;
-        self.report.batches += pruned.dropped.len() as u64;
-        self.report.time_ordered = Some(pruned);
-        Ok(())
+        Ok((pruned, stopped))
     }
 
     /// Detaches and drops a partition, unless it contains a key that must be kept.
@@ -100,7 +111,7 @@ impl Run<'_> {
                 if self.has_retained_keys(partition).await? {
                     return Ok(DropResult::Kept);
                 }
-                if self.pruner.dry_run {
+                if self.dry_run {
                     return self.count_rows(partition).await.map(DropResult::Dropped);
                 }
                 self.detach(partition).await?;
@@ -184,7 +195,7 @@ impl Run<'_> {
     }
 
     async fn find_partitions(&mut self) -> sqlx::Result<Vec<Partition>> {
-        let retention_seconds = self.retention_params.shortest_seconds();
+        let retention_seconds = self.kept_seconds.shortest();
         self.begin_partition_transaction().await?;
         let found = list_partitions(self.connection, self.schema, retention_seconds).await;
         commit_or_roll_back(self.connection, found).await
@@ -231,17 +242,19 @@ impl Run<'_> {
             .map(|(rows, _)| rows)
     }
 
-    /// Runs a query with the parameters that [`RetentionParams::JOIN_SQL`] needs, and returns its
-    /// only row.
+    /// Runs a query with the parameters that [`Self::joined_with_retention_sql`] needs, and returns
+    /// its only row.
     async fn query_with_retention_params<T>(&mut self, sql: String) -> sqlx::Result<T>
     where
         T: for<'r> FromRow<'r, PgRow> + Send + Unpin,
     {
         sqlx::query_as(AssertSqlSafe(sql))
             .persistent(false)
-            .bind(&self.retention_params.consumers)
-            .bind(&self.retention_params.seconds)
-            .bind(self.retention_params.default_seconds)
+            .bind(Vec::from_iter(
+                self.kept_seconds.0.keys().map(String::as_str),
+            ))
+            .bind(Vec::from_iter(self.kept_seconds.0.values().copied()))
+            .bind(self.kept_seconds.of_others())
             .fetch_one(&mut *self.connection)
             .await
     }
@@ -252,17 +265,19 @@ impl Run<'_> {
     fn is_retained_sql(&self) -> String {
         let parked = self.schema.table("inbox_parked");
         format!(
-            "{} OR EXISTS (SELECT FROM {parked}) AND EXISTS (\
-               SELECT FROM {parked} AS p WHERE p.key = i.message_id AND (p.consumer = i.consumer) IS TRUE OFFSET 0)",
-            RetentionParams::IS_UNEXPIRED_SQL
+            "i.processed_at >= now() - make_interval(secs => coalesce(kept.seconds, $3::float8)) \
+             OR EXISTS (SELECT FROM {parked}) AND EXISTS (\
+               SELECT FROM {parked} AS p WHERE p.key = i.message_id AND (p.consumer = i.consumer) IS TRUE OFFSET 0)"
         )
     }
 
+    /// Returns SQL that joins each key `i` of a partition with its consumer's retention. `$1` and
+    /// `$2` are the consumers and their retentions, and `$3` is the retention of all others.
     fn joined_with_retention_sql(&self, partition: &Partition) -> String {
         format!(
-            "{} AS i {}",
-            self.quoted_name(partition),
-            RetentionParams::JOIN_SQL
+            "{} AS i LEFT JOIN unnest($1::text[], $2::float8[]) AS kept (consumer, seconds) \
+             ON kept.consumer = i.consumer",
+            self.quoted_name(partition)
         )
     }
 
@@ -280,9 +295,22 @@ impl Run<'_> {
         // Counting a large partition can take minutes. That blocks no claim, but must leave time
         // for pruning the other tables.
         timeouts.statement /= 2;
-        self.begin(timeouts).await?;
+        ddl::begin(self.connection, timeouts).await?;
         // Disable sequential scans. Otherwise, with outdated statistics on `inbox_parked`, Postgres
         // could scan that whole table for each key.
-        run_or_roll_back(self.connection, "SET LOCAL enable_seqscan = off").await
+        let settings = format!("{INDEX_ORDER_SETTINGS}; SET LOCAL enable_seqscan = off");
+        run_or_roll_back(self.connection, &settings).await
+    }
+
+    fn time_left(&self) -> Duration {
+        self.until.saturating_duration_since(Instant::now())
+    }
+
+    /// Returns timeouts that are no longer than the time left.
+    fn timeouts(&self) -> Timeouts {
+        Timeouts {
+            lock: LOCK_TIMEOUT.min(self.time_left()),
+            statement: self.time_left(),
+        }
     }
 }

@@ -39,15 +39,18 @@ pub struct PruneReport {
     /// A warning that [`Retention::only`](crate::Retention::only) probably has the wrong consumer
     /// name. For example, the database has no record of that name, but has an active consumer that
     /// no prune covers.
-    #[serde(skip)]
+    #[serde(skip_serializing)]
     pub wrong_name: Option<String>,
+    /// All warnings about the settings, including `wrong_name`.
+    #[serde(default, skip_serializing)]
+    pub warnings: Vec<String>,
     /// The result for the time-ordered table, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ordered: Option<TimeOrderedPruned>,
-    /// The result for the failure log, if the run got that far.
+    /// The result for the failure log, unless the deadline left no time to collect it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<TablePruned>,
-    /// The result for the outbox's sent and skipped messages, if the run got that far.
+    /// The result for the outbox's sent and skipped messages, with the same exception.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outbox: Option<TablePruned>,
     /// The pruned consumers' backlog in `inbox_parked`. If `wrong_name` is set, it also includes
@@ -57,6 +60,24 @@ pub struct PruneReport {
     /// The age of the oldest open transaction that holds back vacuum in this database. Transactions
     /// that the role cannot see are ignored. An age of hours suggests a forgotten transaction.
     pub oldest_transaction_seconds: Option<f64>,
+}
+
+impl PruneReport {
+    /// Adds the work on the time-ordered table's partitions, which the SQL functions don't see.
+    pub(super) fn add_partitions(&mut self, pruned: TimeOrderedPruned, stopped: Option<Stopped>) {
+        self.rows += pruned.rows;
+        self.batches += pruned.dropped.len() as u64;
+        self.stopped = stopped.or(self.stopped);
+        self.finished = self.stopped.is_none();
+        let oldest_seconds = self
+            .time_ordered
+            .take()
+            .and_then(|table| table.oldest_seconds);
+        self.time_ordered = Some(TimeOrderedPruned {
+            oldest_seconds,
+            ..pruned
+        });
+    }
 }
 
 /// The reason why a prune stopped early.
@@ -109,6 +130,7 @@ pub struct ParkedBacklog {
 
 /// The result for the time-ordered table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct TimeOrderedPruned {
     /// The number of keys in the dropped partitions.

@@ -2,7 +2,8 @@
 //! second time.
 
 use crate::key::Consumer;
-use std::collections::HashMap;
+use serde::Deserialize;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -117,6 +118,17 @@ impl Retention {
     pub fn of_outbox(&self) -> Duration {
         self.outbox
     }
+
+    /// Returns how long this retention alone keeps a consumer's keys, including the grace period.
+    pub(crate) fn kept_seconds(&self, consumer: &str) -> f64 {
+        let keys = match (Consumer::new(consumer), &self.only) {
+            (Ok(consumer), Some(only)) if only.contains(&consumer) => self.of(&consumer),
+            (_, Some(_)) => RETENTION_MAX,
+            (Ok(consumer), None) => self.of(&consumer),
+            (Err(_), None) => self.keys,
+        };
+        seconds(keys) + GRACE.as_secs_f64()
+    }
 }
 
 impl Default for Retention {
@@ -125,128 +137,28 @@ impl Default for Retention {
     }
 }
 
-/// A [`Retention`] converted to SQL parameters. The values for keys include the grace period.
-///
-/// All values are in seconds rather than days, because a day has 23 or 25 hours when daylight
-/// saving time begins or ends.
-#[derive(Clone, Debug)]
-pub(crate) struct RetentionParams {
-    /// The consumers that have their own retention.
-    pub(super) consumers: Vec<String>,
-    /// The retention for each of `consumers`, in the same order.
-    pub(super) seconds: Vec<f64>,
-    /// The retention for all other consumers.
-    pub(super) default_seconds: f64,
-    /// Whether consumers that are not in `consumers` are pruned too.
-    prunes_all: bool,
-    failure_seconds: f64,
-    outbox_seconds: f64,
-}
+/// How long a run keeps each consumer's keys, including the grace period, as the SQL function
+/// `begin_prune` has decided. If all consumers are pruned, the entry `*` applies to those that have
+/// no entry of their own.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct KeptSeconds(pub(super) BTreeMap<String, f64>);
 
-impl RetentionParams {
-    /// SQL that joins each row `i` of a table with its consumer's retention. Parameters 1 to 3 are
-    /// [`Self::consumers`], [`Self::seconds`] and [`Self::default_seconds`].
-    pub(crate) const JOIN_SQL: &str = "LEFT JOIN unnest($1::text[], $2::float8[]) \
-         AS kept (consumer, seconds) ON kept.consumer = i.consumer";
-
-    /// An SQL condition that is true if a row from [`Self::JOIN_SQL`] is still within its
-    /// retention.
-    pub(crate) const IS_UNEXPIRED_SQL: &str =
-        "i.processed_at >= now() - make_interval(secs => coalesce(kept.seconds, $3::float8))";
-
-    pub(crate) fn new(retention: &Retention) -> Self {
-        let (overrides, default_retention): (HashMap<_, _>, _) = match retention.pruned_consumers()
-        {
-            Some(only) => (
-                only.iter().map(|name| (name, retention.of(name))).collect(),
-                RETENTION_MAX,
-            ),
-            None => (retention.consumers().collect(), retention.of_others()),
-        };
-        let (consumers, seconds) = overrides
-            .into_iter()
-            .map(|(consumer, keys)| (consumer.as_str().to_owned(), with_grace(keys)))
-            .unzip();
-        Self {
-            consumers,
-            seconds,
-            default_seconds: with_grace(default_retention),
-            prunes_all: retention.only.is_none(),
-            failure_seconds: retention.of_failures().min(RETENTION_MAX).as_secs_f64(),
-            outbox_seconds: retention.of_outbox().min(RETENTION_MAX).as_secs_f64(),
-        }
+impl KeptSeconds {
+    /// Returns how long the keys of a consumer without an entry are kept.
+    pub(super) fn of_others(&self) -> f64 {
+        self.0.get("*").copied().unwrap_or(seconds(RETENTION_MAX))
     }
 
-    /// Raises a consumer's retention to `seconds` if it is shorter.
-    pub(super) fn keep_at_least(&mut self, consumer: String, seconds: f64) {
-        let seconds = seconds.max(self.seconds_for(&consumer));
-        match self.consumers.iter().position(|name| *name == consumer) {
-            Some(index) => self.seconds[index] = seconds,
-            None => {
-                self.consumers.push(consumer);
-                self.seconds.push(seconds);
-            }
-        }
-    }
-
-    /// Returns each distinct retention in [`Self::seconds`], with the consumers that have it.
-    pub(super) fn consumers_by_retention(&self) -> Vec<(f64, Vec<String>)> {
-        let mut groups: Vec<(f64, Vec<String>)> = Vec::new();
-        for (consumer, &seconds) in self.consumers.iter().zip(&self.seconds) {
-            let mut existing = groups.iter_mut();
-            match existing.find(|(other, _)| other.total_cmp(&seconds).is_eq()) {
-                Some((_, consumers)) => consumers.push(consumer.clone()),
-                None => groups.push((seconds, vec![consumer.clone()])),
-            }
-        }
-        groups
-    }
-
-    /// Returns the longest retention of any consumer that is pruned.
-    pub(super) fn longest_seconds(&self) -> f64 {
-        let of_others = self.prunes_all.then_some(self.default_seconds);
-        let all = self.seconds.iter().copied().chain(of_others);
-        all.reduce(f64::max).unwrap_or(self.default_seconds)
-    }
-
-    /// Returns whether this consumer's keys are pruned.
-    pub(super) fn prunes(&self, consumer: &str) -> bool {
-        self.prunes_all || self.consumers.iter().any(|name| name == consumer)
-    }
-
-    /// Returns the consumers to prune, or `None` for all.
-    pub(super) fn pruned_consumers(&self) -> Option<Vec<String>> {
-        (!self.prunes_all).then(|| self.consumers.clone())
-    }
-
-    pub(crate) fn failure_seconds(&self) -> f64 {
-        self.failure_seconds
-    }
-
-    pub(crate) fn outbox_seconds(&self) -> f64 {
-        self.outbox_seconds
-    }
-
-    /// Returns the retention for this consumer's keys.
-    pub(crate) fn seconds_for(&self, consumer: &str) -> f64 {
-        let mut overrides = self.consumers.iter().zip(&self.seconds);
-        overrides
-            .find(|(name, _)| name.as_str() == consumer)
-            .map_or(self.default_seconds, |(_, seconds)| *seconds)
-    }
-
-    /// Returns the shortest retention of any consumer's keys.
-    pub(crate) fn shortest_seconds(&self) -> f64 {
-        self.seconds
-            .iter()
-            .copied()
-            .fold(self.default_seconds, f64::min)
+    /// Returns the shortest time for which any consumer's keys are kept.
+    pub(super) fn shortest(&self) -> f64 {
+        self.0.values().copied().fold(self.of_others(), f64::min)
     }
 }
 
-/// Caps a key retention at [`RETENTION_MAX`], adds the grace period, and converts it to seconds.
-fn with_grace(retention: Duration) -> f64 {
-    (retention.min(RETENTION_MAX) + GRACE).as_secs_f64()
+/// Caps a retention at [`RETENTION_MAX`], and converts it to seconds. The prune doesn't count in
+/// days, because a day has 23 or 25 hours when daylight saving time begins or ends.
+pub(super) fn seconds(retention: Duration) -> f64 {
+    retention.min(RETENTION_MAX).as_secs_f64()
 }
 
 #[cfg(test)]
@@ -256,26 +168,18 @@ mod tests {
     #[test]
     fn each_consumer_has_its_own_cut_off_with_the_grace_on_top() {
         let edi = Consumer::new("edi-invoic").unwrap();
-        let retention = Retention::default().consumer(edi, 35 * DAY);
-        let retention_params = RetentionParams::new(&retention);
-        assert_eq!(
-            retention_params.seconds_for("payments"),
-            14.5 * DAY.as_secs_f64()
-        );
-        assert_eq!(
-            retention_params.seconds_for("edi-invoic"),
-            35.5 * DAY.as_secs_f64()
-        );
-        assert_eq!(
-            retention_params.shortest_seconds(),
-            14.5 * DAY.as_secs_f64()
-        );
-        assert_eq!(retention_params.failure_seconds(), 30.0 * DAY.as_secs_f64());
+        let retention = Retention::default().consumer(edi.clone(), 35 * DAY);
+        let days = |retention: &Retention, name| retention.kept_seconds(name) / DAY.as_secs_f64();
+        assert_eq!(days(&retention, "payments"), 14.5);
+        assert_eq!(days(&retention, "edi-invoic"), 35.5);
+
+        let retention = retention.only([edi]);
+        assert_eq!(days(&retention, "payments"), 36_500.5);
+        assert_eq!(days(&retention, "edi-invoic"), 35.5);
     }
 
     #[test]
     fn a_retention_beyond_every_calendar_is_a_century() {
-        let retention_params = RetentionParams::new(&Retention::new(Duration::MAX));
-        assert!(retention_params.shortest_seconds() < 3.2e9);
+        assert!(Retention::new(Duration::MAX).kept_seconds("payments") < 3.2e9);
     }
 }

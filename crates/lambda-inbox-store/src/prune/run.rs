@@ -1,165 +1,198 @@
-//! One run of the prune. [`Run::run_steps`] lists its steps in order.
+//! One run of the prune. The SQL functions in `migrations/08_prune_run.sql` decide what to delete,
+//! and write the report. This file calls them until the deadline.
 
-use super::report::{PruneReport, Stopped};
-use super::retention::RetentionParams;
-use super::sql::INDEX_ORDER_SETTINGS;
+use super::partitions::PartitionPruner;
+use super::report::{PruneReport, Stopped, TimeOrderedPruned};
+use super::retention::{KeptSeconds, seconds};
 use super::{PruneError, Pruner};
-use crate::schema::{OutdatedSchema, Schema};
-use crate::sql::fetch;
-use crate::tables::ddl::{self, LOCK_TIMEOUT, Timeouts, commit_or_roll_back, lock_key_sql};
+use crate::key::Consumer;
+use crate::schema::{OutdatedSchema, time_ordered_table};
+use crate::tables::ddl::{self, LOCK_TIMEOUT, Timeouts, commit_or_roll_back};
 use crate::tables::partitions::is_timeout_or_deadlock;
-use crate::tables::time_ordered;
-use sqlx::PgConnection;
+use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::json;
+use sqlx::{AssertSqlSafe, PgConnection};
+use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-/// The state of one run.
+/// How long a statement may run past the deadline, so that the last batch can finish its slice, and
+/// a prune that ran out of time still reports what remains.
+const OVERRUN_MAX: Duration = Duration::from_millis(500);
+
 pub(super) struct Run<'a> {
     pub(super) pruner: &'a Pruner,
-    pub(super) schema: &'a Schema,
-    pub(super) retention_params: RetentionParams,
     pub(super) connection: &'a mut PgConnection,
-    pub(super) report: PruneReport,
     pub(super) until: Instant,
-    started_at: Instant,
-    /// The duration of the slowest batch so far.
-    pub(super) slowest_batch: Duration,
-    /// The consumers whose retention this run has recorded in `inbox_retention`. `*` stands for all
-    /// consumers.
-    pub(super) declared_consumers: Vec<String>,
 }
 
-/// The reason why a run ends early.
-pub(super) enum EarlyExit {
-    /// The run reached its deadline or could not get a lock. It still returns a report, which
-    /// includes the reason.
-    Stopped(Stopped),
-    /// The run failed, and returns the error instead of a report.
-    Failed(PruneError),
+/// The fields that Rust reads of the state that the SQL functions pass to each other.
+#[derive(Default, Deserialize)]
+struct State {
+    turns: Vec<IgnoredAny>,
+    kept_seconds: KeptSeconds,
+    rows: u64,
+    batches: u64,
+    stopped: Option<Stopped>,
 }
 
-impl<'a> Run<'a> {
-    pub(super) fn new(
-        pruner: &'a Pruner,
-        connection: &'a mut PgConnection,
-        until: Instant,
-    ) -> Self {
-        let report = PruneReport {
-            dry_run: pruner.dry_run,
-            ..PruneReport::default()
-        };
+impl State {
+    fn out_of_time() -> Self {
         Self {
-            pruner,
-            schema: &pruner.schema,
-            retention_params: RetentionParams::new(&pruner.retention),
-            connection,
-            report,
-            until,
-            started_at: Instant::now(),
-            slowest_batch: Duration::ZERO,
-            declared_consumers: Vec::new(),
+            stopped: Some(Stopped::Deadline),
+            ..Self::default()
         }
     }
+}
 
-    /// Runs all steps and returns the report, which describes what remains even if the run stopped
-    /// early, unless collecting those statistics times out.
-    pub(super) async fn run(mut self) -> Result<PruneReport, PruneError> {
-        match self.run_steps().await {
-            Ok(()) => {}
-            Err(EarlyExit::Stopped(stopped)) => self.record_stop(stopped),
-            Err(EarlyExit::Failed(error)) => return Err(error),
-        }
-        self.report_remaining().await?;
-        self.report.finished = self.report.stopped.is_none();
-        self.report.seconds = self.started_at.elapsed().as_secs_f64();
-        Ok(self.report)
-    }
+impl Run<'_> {
+    pub(super) async fn prune(mut self) -> Result<PruneReport, PruneError> {
+        let started_at = Instant::now();
+        let Some(is_time_ordered) = self.check_schema().await? else {
+            return Ok(self.report_without_figures(&State::out_of_time()));
+        };
+        let schema = self.pruner.schema.quoted();
+        let begin = format!("{schema}.begin_prune($1::jsonb)");
+        let settings = settings_json(self.pruner);
+        let Some((mut state, mut json)) = self.select::<State>(&begin, &settings).await? else {
+            return Ok(self.report_without_figures(&State::out_of_time()));
+        };
+        // A run that has already stopped doesn't know the other prunes' retentions.
+        let partitions = match is_time_ordered && state.stopped.is_none() {
+            true => Some(self.maintain_partitions(&state.kept_seconds).await?),
+            false => None,
+        };
 
-    async fn run_steps(&mut self) -> Result<(), EarlyExit> {
-        self.check_schema_and_wait_for_other_runs().await?;
-        let synced = self.sync_retentions().await;
-        synced.map_err(|error| self.classify_error(error))?;
-        let is_time_ordered = time_ordered::exists(self.connection, self.schema).await;
-        let is_time_ordered = is_time_ordered.map_err(|error| self.classify_error(error))?;
-        if is_time_ordered {
-            match self.maintain_partitions().await {
-                Ok(()) => {}
-                Err(error) if error.is_timeout_or_deadlock() => return Err(self.classify_timeout()),
-                Err(error) => return Err(EarlyExit::Failed(error.into())),
+        while !state.turns.is_empty() && !self.time_left().is_zero() {
+            let seconds_left = self.time_left().as_secs_f64();
+            let batch = format!("{schema}.prune_batch($1::jsonb, {seconds_left})");
+            let Some(next) = self.select(&batch, &json).await? else {
+                break;
+            };
+            (state, json) = next;
+            if !state.turns.is_empty() {
+                sleep(self.pruner.pause).await;
             }
         }
-        self.delete_expired_keys().await?;
-        self.delete_expired_results(is_time_ordered).await?;
-        self.prune_failure_log_and_outbox().await
+
+        let end = format!("{schema}.end_prune($1::jsonb)");
+        let mut report = match self.select(&end, &json).await? {
+            Some((report, _)) => report,
+            None => self.report_without_figures(&state),
+        };
+        if let Some((pruned, stopped)) = partitions {
+            report.add_partitions(pruned, stopped);
+        }
+        report.seconds = started_at.elapsed().as_secs_f64();
+        Ok(report)
     }
 
-    /// Records why the run stopped, unless a reason is already recorded.
-    pub(super) fn record_stop(&mut self, stopped: Stopped) {
-        self.report.stopped.get_or_insert(stopped);
-    }
-
-    /// Converts a statement's error to the reason for ending the run. A timeout or deadlock is not
-    /// a failure, because the next run continues the work.
-    pub(super) fn classify_error(&self, error: sqlx::Error) -> EarlyExit {
-        if is_timeout_or_deadlock(&error) {
-            self.classify_timeout()
-        } else {
-            EarlyExit::Failed(PruneError::new(self.schema, error))
+    /// Fails if the tables are missing or outdated. Returns whether the time-ordered table exists,
+    /// or `None` if the time ran out.
+    async fn check_schema(&mut self) -> Result<Option<bool>, PruneError> {
+        let is_supported = ddl::exists_and_is_supported_sql(&self.pruner.schema);
+        let facts = format!("json_build_array({is_supported}, to_regclass($1) IS NOT NULL)::text");
+        let table = time_ordered_table(&self.pruner.schema);
+        match self.select::<(bool, bool)>(&facts, &table).await? {
+            Some(((false, _), _)) => Err(OutdatedSchema.into()),
+            found => Ok(found.map(|((_, is_time_ordered), _)| is_time_ordered)),
         }
     }
 
-    /// Attributes a timeout to the deadline if that has passed, and otherwise to a lock.
-    fn classify_timeout(&self) -> EarlyExit {
-        match self.time_left().is_zero() {
-            true => EarlyExit::Stopped(Stopped::Deadline),
-            false => EarlyExit::Stopped(Stopped::Locked),
+    async fn maintain_partitions(
+        &mut self,
+        kept_seconds: &KeptSeconds,
+    ) -> Result<(TimeOrderedPruned, Option<Stopped>), PruneError> {
+        let partition_pruner = PartitionPruner {
+            connection: self.connection,
+            schema: &self.pruner.schema,
+            kept_seconds,
+            dry_run: self.pruner.dry_run,
+            until: self.until,
+        };
+        match partition_pruner.maintain_partitions().await {
+            Err(error) if error.is_timeout_or_deadlock() => {
+                let stopped = match self.time_left().is_zero() {
+                    true => Stopped::Deadline,
+                    false => Stopped::Locked,
+                };
+                Ok((TimeOrderedPruned::default(), Some(stopped)))
+            }
+            result => Ok(result?),
         }
     }
 
-    pub(super) fn time_left(&self) -> Duration {
+    /// Evaluates an SQL expression in its own transaction, with `argument` as `$1`. Returns its JSON
+    /// both parsed and as text, or `None` if the statement timed out and was rolled back.
+    async fn select<T: DeserializeOwned>(
+        &mut self,
+        expression: &str,
+        argument: &str,
+    ) -> Result<Option<(T, String)>, PruneError> {
+        let timeouts = Timeouts {
+            lock: LOCK_TIMEOUT,
+            statement: self.time_left() + OVERRUN_MAX,
+        };
+        let query = sqlx::query_scalar(AssertSqlSafe(format!("SELECT {expression}")));
+        let query = query.persistent(false).bind(argument);
+        let transaction = async {
+            ddl::begin(self.connection, timeouts).await?;
+            let result = query.fetch_one(&mut *self.connection).await;
+            let json: String = commit_or_roll_back(self.connection, result).await?;
+            match serde_json::from_str(&json) {
+                Ok(parsed) => Ok((parsed, json)),
+                Err(error) => Err(sqlx::Error::Decode(error.into())),
+            }
+        };
+        match transaction.await {
+            Ok(result) => Ok(Some(result)),
+            Err(error) if is_timeout_or_deadlock(&error) => Ok(None),
+            Err(error) => Err(PruneError::new(&self.pruner.schema, error)),
+        }
+    }
+
+    fn time_left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    /// Returns timeouts that are no longer than the time left.
-    pub(super) fn timeouts(&self) -> Timeouts {
-        Timeouts {
-            lock: LOCK_TIMEOUT.min(self.time_left()),
-            statement: self.time_left(),
+    /// Returns the report for a run whose deadline left no time for `end_prune`.
+    fn report_without_figures(&self, state: &State) -> PruneReport {
+        let has_turns = !state.turns.is_empty();
+        let stopped = state.stopped.or(has_turns.then_some(Stopped::Deadline));
+        PruneReport {
+            finished: stopped.is_none(),
+            stopped,
+            dry_run: self.pruner.dry_run,
+            rows: state.rows,
+            batches: state.batches,
+            ..PruneReport::default()
         }
     }
+}
 
-    /// Waits for any other run's current batch, by acquiring and releasing the prune's advisory
-    /// lock. If another run holds the lock for too long, this run stops before it has changed
-    /// anything. The lock is transaction-level, so a crash releases it and it never remains in a
-    /// pooled session.
-    ///
-    /// The same statement checks the schema's version.
-    async fn check_schema_and_wait_for_other_runs(&mut self) -> Result<(), EarlyExit> {
-        self.begin(self.timeouts())
-            .await
-            .map_err(|error| self.classify_error(error))?;
-        let key = lock_key_sql(self.schema, "prune");
-        let is_supported = ddl::exists_and_is_supported_sql(self.schema);
-        let sql = format!("SELECT {is_supported}, pg_advisory_xact_lock({key})");
-        let locked = fetch(self.connection, &sql).await;
-        match commit_or_roll_back(self.connection, locked).await {
-            Ok((true,)) => Ok(()),
-            Ok((false,)) => Err(EarlyExit::Failed(OutdatedSchema.into())),
-            Err(error) if is_timeout_or_deadlock(&error) && !self.time_left().is_zero() => {
-                Err(EarlyExit::Stopped(Stopped::AnotherRunner))
-            }
-            Err(error) => Err(self.classify_error(error)),
-        }
-    }
-
-    /// Opens a transaction whose queries read indexes in order. No transaction is open after an
-    /// error.
-    pub(super) async fn begin(&mut self, timeouts: Timeouts) -> sqlx::Result<()> {
-        ddl::begin(self.connection, timeouts).await?;
-        // `inbox.has_declared` tells the SQL function `prune` not to record the retention, because
-        // `sync_retentions` does that. The function would record this run's retention for every
-        // pruned consumer, including other deployments' consumers.
-        let settings = format!("{INDEX_ORDER_SETTINGS}; SET LOCAL inbox.has_declared = yes");
-        ddl::run_or_roll_back(self.connection, &settings).await
-    }
+/// Returns the argument of the SQL function `begin_prune`.
+fn settings_json(pruner: &Pruner) -> String {
+    let retention = &pruner.retention;
+    let consumers = match retention.pruned_consumers() {
+        Some(consumers) => consumers.iter().map(Consumer::as_str).collect(),
+        None => vec!["*"],
+    };
+    let retentions: BTreeMap<_, _> = retention
+        .consumers()
+        .map(|(consumer, keys)| (consumer.as_str(), seconds(keys)))
+        .collect();
+    let settings = json!({
+        "consumers": consumers,
+        "retention": seconds(retention.of_others()),
+        "retentions": retentions,
+        "failure_retention": seconds(retention.of_failures()),
+        "outbox_retention": seconds(retention.of_outbox()),
+        "batch_rows": pruner.batch_rows,
+        "dry_run": pruner.dry_run,
+        "function_name": AWS_LAMBDA_FUNCTION_NAME.in_env(),
+        "prunes_partitions": true,
+    });
+    settings.to_string()
 }

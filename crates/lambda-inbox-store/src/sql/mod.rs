@@ -10,6 +10,15 @@ use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, FromRow, PgConnection};
 use std::time::Duration;
 
+/// Settings that make `ORDER BY ... LIMIT` read an index in order and stop at the limit.
+///
+/// Planner statistics are missing after a restore, and do not reflect a new consumer or a sudden
+/// backlog. The planner then expects few rows, and would read and sort all of them. JIT is disabled
+/// too: if a query cannot avoid a sort, these settings inflate its estimated cost, which would
+/// trigger JIT compilation.
+pub(crate) const INDEX_ORDER_SETTINGS: &str =
+    "SET LOCAL enable_sort = off; SET LOCAL enable_incremental_sort = off; SET LOCAL jit = off";
+
 /// Runs statements as one simple query. This avoids a prepared statement, which a pooler would
 /// leave in a session that other clients use.
 pub(crate) async fn execute(connection: &mut PgConnection, sql: &str) -> sqlx::Result<()> {

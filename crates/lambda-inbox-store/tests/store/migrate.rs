@@ -229,18 +229,18 @@ async fn each_migration_brings_back_the_functions_and_the_trigger_that_lets_only
     }
 }
 
-/// `inbox_call` and `inbox_failure` get new columns, but no message's transaction uses them.
+/// `inbox_call` and `inbox_failure` may get new columns, because no message's transaction uses them.
 #[tokio::test]
 async fn an_upgrade_from_the_last_release_does_not_wait_for_running_handlers() {
     let database = TestDatabase::create().await.unwrap();
     let mut consumer = database.connect().await.unwrap();
     let writing = "COMMIT; BEGIN; SET LOCAL search_path = lambda_inbox; \
         LOCK inbox, inbox_by_time, inbox_parked, inbox_reader, outbox IN ROW EXCLUSIVE MODE";
-    let sql = AssertSqlSafe(format!("BEGIN; {} {writing}", dump("32")));
+    let sql = AssertSqlSafe(format!("BEGIN; {} {writing}", dump("35")));
     sqlx::raw_sql(sql).execute(&mut consumer).await.unwrap();
     let mut connection = database.connect().await.unwrap();
     let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
-    assert_eq!((migrated.before, migrated.after), (32, LATEST_VERSION));
+    assert_eq!((migrated.before, migrated.after), (35, LATEST_VERSION));
 }
 
 /// A database's administrator may create the schema and keep CREATE on the database.

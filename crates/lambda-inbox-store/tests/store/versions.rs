@@ -8,32 +8,22 @@ use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection};
 use std::collections::BTreeSet;
 use std::fs;
 
-/// The hash of each version's SQL. Add a line for a new version, and never change an existing one.
+/// The hash of the SQL of the released versions and of the current one. Never change an entry: a new
+/// version gets its own.
 const HASHES: &[(i64, &str)] = &[
     (
         32,
         "71ec1c87fce3be06083999a902afd91a6d7d5186744524bdc1e84ac301a3b0a2",
     ),
     (
-        33,
-        "1abd1c33dfd3915c4cfc69fadbc5db86dbf1207366e03b7fb69d335d33471e41",
-    ),
-    (
-        34,
-        "56be4ba7605ab2258b5ba0ceb24bca04c57c184a0bfe5d5239e4f530b7f15d9d",
-    ),
-    (
         35,
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
+    (36, "HASH36"),
 ];
 
 /// The schema version of the last release, whose functions keep running during a deployment.
-const LAST_RELEASE: &str = "32";
-
-/// The functions of that version that the last release never calls.
-const UNUSED_BY_LAST_RELEASE: [&str; 4] =
-    ["find_attempt", "lock_call", "prune_calls", "prune_results"];
+const LAST_RELEASE: &str = "35";
 
 /// The owner and the privileges of each object, without the partitions, whose names differ.
 const PRIVILEGES: &str = "SELECT concat_ws(' ', name, pg_get_userbyid(owner), ARRAY(\
@@ -141,8 +131,7 @@ async fn each_call_of_the_last_release_finds_exactly_one_function() {
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();
     run(&mut connection, dump(LAST_RELEASE)).await;
-    let mut before = signatures(&mut connection).await;
-    before.retain(|(name, ..)| !UNUSED_BY_LAST_RELEASE.contains(&name.as_str()));
+    let before = signatures(&mut connection).await;
     migrate(&mut connection, &Schema::default()).await.unwrap();
     let after = signatures(&mut connection).await;
 

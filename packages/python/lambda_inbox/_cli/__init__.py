@@ -18,7 +18,7 @@ from .prune import prune
 
 PROGRAM = "python -m lambda_inbox"
 # `make generate` writes this. A package that was copied into a function's zip has no metadata to read it from.
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 
 # The commands that only inboxctl has.
 OF_INBOXCTL = [
@@ -110,7 +110,7 @@ def _parser() -> argparse.ArgumentParser:
         metavar="NAME",
         dest="consumers",
         action="append",
-        help="the consumer to prune; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)",
+        help="the consumer to prune, or '*' for all; can be repeated (default: LAMBDA_INBOX_PRUNE_CONSUMERS)",
     )
     one.add_argument(
         "--retention", metavar="TIME", help="how long to keep keys, such as 28d; 12 hours are added (default: LAMBDA_INBOX_RETENTION)"

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 35. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 36. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -40,15 +40,19 @@ WITH inbox AS (
     WHERE pronamespace = schema AND signature IN (
         'accept_call(uuid, text)',
         'begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text)',
+        'begin_prune(jsonb)',
         'calls_of_message(text, integer)',
         'check_consumer(text, text, text, text[])',
         'check_prune(text[], text)',
+        'check_source_retention(jsonb, text[])',
         'claim(text, text, text, timestamp with time zone, text, interval)',
         'claim_message(text, text, text, bytea, timestamp with time zone, text, interval, interval, text, boolean)',
         'claim_set(text, jsonb, interval, interval)',
         'commit_in_two_phases()',
+        'delete_in_slices(jsonb, integer, timestamp with time zone)',
         'delete_results(text[], timestamp with time zone, boolean, integer, text)',
         'end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean)',
+        'end_prune(jsonb)',
         'failed_before(text, uuid[])',
         'find_unsent(text, text)',
         'flush()',
@@ -77,6 +81,7 @@ WITH inbox AS (
         'note_reader(text, text, text)',
         'note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean)',
         'note_sent(uuid[], text[], bytea[])',
+        'oldest_keys()',
         'open_transactions()',
         'other_readers(text, text, text)',
         'outbox_backlog()',
@@ -85,6 +90,7 @@ WITH inbox AS (
         'place_published()',
         'prove(text, boolean)',
         'prune(text[], interval, interval, integer, text)',
+        'prune_batch(jsonb, double precision)',
         'prune_figures(text[])',
         'prune_log(text, interval, text[], integer, text)',
         'prune_turns(text[], text)',
@@ -183,20 +189,20 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 35 THEN
+IF found_version > 36 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
 IF found_version > 0 AND to_regclass('"lambda_inbox".inbox') IS NULL THEN
     RAISE undefined_table USING MESSAGE = 'the table "lambda_inbox".inbox is missing, and an empty one would let messages be processed twice: '
-        || 'follow "The table of keys is gone" in docs/guide/repairs.md';
+        || 'follow "The table was dropped" in docs/runbooks/restore.md';
 END IF;
 -- The sequence outlives its table.
 IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
 DECLARE
-    our_functions name[] := '{accept_call, begin_call, calls_of_message, check_consumer, check_prune, claim, claim_message, claim_set, delete_results, end_call, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
+    our_functions name[] := '{accept_call, begin_call, begin_prune, calls_of_message, check_consumer, check_prune, check_source_retention, claim, claim_message, claim_set, delete_in_slices, delete_results, end_call, end_prune, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader, note_record, note_sent, oldest_keys, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_batch, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates, refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, shared_names, source_of, stop_retry, stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable}';
     fingerprint CURSOR FOR
 -- A hash of everything that the migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
 WITH relations AS (
@@ -241,13 +247,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 35 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 36 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 35) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 36) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -690,8 +696,8 @@ DECLARE
     enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
-        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in '
-            'docs/guide/deploying.md', inbox;
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "The table was restored on its own" in '
+            'docs/runbooks/restore.md', inbox;
     END IF;
     IF enabled IS NULL THEN
         EXECUTE format(
@@ -1136,7 +1142,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
--- Only release 0.2 calls this function. It can't get another argument, because that release's role script grants it by its signature.
+-- Nothing calls this function any more. The role script of 0.3.0 grants it by its signature, and that script runs after a rollback.
 CREATE OR REPLACE FUNCTION "lambda_inbox".log_failure(
     consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
 ) RETURNS void
@@ -2159,7 +2165,7 @@ BEGIN
 END $_______________________________________________________________$;
 
 -- calls_of_message() is only slower without this index. So we don't build it on a table of more than 32 MB, where it would block calls
--- for long enough to lose their results. docs/upgrading.md has the statement that builds it concurrently.
+-- for long enough to lose their results. The statement that builds it concurrently is in docs/upgrading-older-releases.md.
 DO $_______________________________________________________________$
 BEGIN
     IF to_regclass('"lambda_inbox".inbox_call_message') IS NULL AND pg_relation_size('"lambda_inbox".inbox_call') <= 32 * 1024 * 1024 THEN
@@ -2466,8 +2472,8 @@ END $_______________________________________________________________$;
 
 -- migrations/08_prune.sql
 
--- The prune deletes expired keys, results, failures and sent messages, in batches, and reads the figures for its metrics. The prune
--- functions of all languages call these functions. See docs/guide/pruning.md.
+-- These functions delete expired keys, results, failures and sent messages, and read the figures for the prune's metrics. pg_cron calls
+-- them directly, and the prune functions of all languages through 08_prune_run.sql. See docs/guide/pruning.md.
 --
 -- Statistics are missing after a restore, and don't reflect a new consumer or a sudden backlog. So the functions' settings make Postgres
 -- read an index in its order. That inflates the estimated costs, so they also disable JIT.
@@ -2646,8 +2652,8 @@ BEGIN
     IF NOT "lambda_inbox".may_prune_now(coalesce(consumers, '{}'), max_rows) THEN
         RETURN json_build_object('rows', 0, 'next', after, 'stopped', 'another_runner')::text;
     END IF;
-    -- Rust's prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here, and
-    -- this statement would overwrite the retentions that other deployments have recorded.
+    -- A run of the prune sets inbox.has_declared and records the retention itself. When it prunes all consumers, it passes every name here,
+    -- and this statement would overwrite the retentions that other deployments have recorded.
     IF max_rows > 0 AND after IS NULL AND current_setting('inbox.has_declared', true) IS DISTINCT FROM 'yes' THEN
         PERFORM "lambda_inbox".note_prune(name, least(kept, 3.2e9), NULL) FROM unnest(consumers) AS name ORDER BY name COLLATE "C";
     END IF;
@@ -2739,6 +2745,21 @@ BEGIN
     RETURN json_build_object('rows', total, 'next', NULL, 'stopped', NULL)::text;
 END $_______________________________________________________________$;
 
+-- Lists each consumer that has keys in the table inbox, with the age of its oldest key.
+CREATE OR REPLACE FUNCTION "lambda_inbox".oldest_keys() RETURNS TABLE (consumer text, seconds float8)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $_______________________________________________________________$
+    -- Jumps from one consumer to the next in the index.
+    WITH RECURSIVE present AS (
+        (SELECT consumer, processed_at FROM "lambda_inbox".inbox ORDER BY consumer, processed_at LIMIT 1)
+        UNION ALL
+        SELECT further.* FROM present, LATERAL (
+            SELECT i.consumer, i.processed_at FROM "lambda_inbox".inbox AS i WHERE i.consumer > present.consumer
+            ORDER BY i.consumer, i.processed_at LIMIT 1) AS further
+    )
+    SELECT consumer, date_part('epoch', now() - processed_at) FROM present
+$_______________________________________________________________$;
+
 -- Returns JSON with what is left after a prune of these consumers, or of all if that is null. Ages are in seconds, and null without a row.
 --
 --   oldest_seconds              The age of their oldest key in the table inbox.
@@ -2759,17 +2780,9 @@ DECLARE
     outbox json;
     time_ordered json;
 BEGIN
-    -- Jumps from one consumer to the next in the index.
-    WITH RECURSIVE present AS (
-        (SELECT consumer, processed_at FROM "lambda_inbox".inbox ORDER BY consumer, processed_at LIMIT 1)
-        UNION ALL
-        SELECT further.* FROM present, LATERAL (
-            SELECT i.consumer, i.processed_at FROM "lambda_inbox".inbox AS i WHERE i.consumer > present.consumer
-            ORDER BY i.consumer, i.processed_at LIMIT 1) AS further
-    )
-    SELECT max(age) FILTER (WHERE consumers IS NULL OR consumer = ANY (consumers)) AS age,
-        coalesce(json_agg(json_build_object('consumer', consumer, 'oldest_seconds', age) ORDER BY age DESC), '[]') AS list
-    INTO keys FROM present, date_part('epoch', now() - processed_at) AS age;
+    SELECT max(seconds) FILTER (WHERE consumers IS NULL OR consumer = ANY (consumers)) AS age,
+        coalesce(json_agg(json_build_object('consumer', consumer, 'oldest_seconds', seconds) ORDER BY seconds DESC), '[]') AS list
+    INTO keys FROM "lambda_inbox".oldest_keys();
 
     IF to_regclass('"lambda_inbox".inbox_failure') IS NOT NULL THEN
         IF consumers IS NULL THEN
@@ -2830,6 +2843,254 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET e
             ORDER BY first_failed_at LIMIT 1))), 0)
     )::text FROM present WHERE consumers IS NULL OR name = ANY (consumers)
 $_______________________________________________________________$;
+
+-- migrations/08_prune_run.sql
+
+-- One run of the prune. The prune functions of all languages only connect, keep the time, and make these calls, each in its own READ
+-- COMMITTED transaction:
+--
+--   run = begin_prune(settings)
+--   while run.turns is not empty, and there is time left: run = prune_batch(run, seconds_left)
+--   report = end_prune(run)
+--
+-- A *turn* is what remains to be deleted from one table, or from one consumer's keys. A *batch* is one transaction's work on the first turn,
+-- which then goes to the end of the list, so that one backlog doesn't let the other tables grow. A batch consists of *slices*, each of
+-- which is one call of a function in 08_prune.sql. Those functions have the DELETE statements.
+
+-- Raises an error if a retention in `settings` is shorter than its `source_retention`. A null for `names` stands for all consumers.
+CREATE OR REPLACE FUNCTION "lambda_inbox".check_source_retention(settings jsonb, names text[]) RETURNS void
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
+DECLARE
+    needed float8 := settings ->> 'source_retention';
+    days integer := ceil(needed / 86400);
+    setting text;
+BEGIN
+    -- No source keeps messages for less than a minute.
+    IF needed < 60 THEN
+        RAISE invalid_parameter_value USING MESSAGE = format(
+            'the source retention is %s seconds; set LAMBDA_INBOX_SOURCE_RETENTION to how long a message can be redelivered, such as 18d', needed);
+    END IF;
+    SELECT CASE WHEN own IS NULL THEN 'LAMBDA_INBOX_RETENTION' ELSE format('the value for %s in LAMBDA_INBOX_RETENTION_PER_CONSUMER', name) END
+    INTO setting
+    FROM unnest(coalesce(names, '{*}' || ARRAY(SELECT jsonb_object_keys(settings -> 'retentions')))) AS name,
+        CAST(settings -> 'retentions' ->> name AS float8) AS own
+    WHERE coalesce(own, (settings ->> 'retention')::float8) < needed;
+    IF FOUND THEN
+        RAISE invalid_parameter_value USING MESSAGE = format(
+            'the retention is shorter than the source retention, so a redelivered message could be processed twice; '
+            'increase %s to keep keys for %s %s or more', setting, days, CASE days WHEN 1 THEN 'day' ELSE 'days' END);
+    END IF;
+END $_______________________________________________________________$;
+
+-- Checks the retentions, declares them in inbox_retention, and plans the turns. `settings` has these fields, with times in seconds:
+--
+--   consumers                            The consumers whose keys and failures are pruned, or ["*"] for all.
+--   retention, retentions                How long keys are kept, and an object with exceptions by consumer.
+--   failure_retention, outbox_retention  How long the failure log and the sent messages are kept.
+--   batch_rows                           The most rows that a batch deletes, not counting the results of calls.
+--   dry_run                              Whether to only count the expired rows.
+--   source_retention                     Optional. A shorter key retention is refused. Rust omits it, because it asks the sources.
+--   function_name                        Optional. The Lambda function's name, for check_prune().
+--   prunes_partitions                    Optional. Whether the caller drops the expired partitions of inbox_by_time, as Rust does.
+--
+-- Returns the state of the run as JSON. Besides `turns`, it has `kept_seconds`, which is how long each consumer's keys are kept, including
+-- the 12 hours that prune() adds. The entry '*' applies to all other consumers, and is missing if those are not pruned.
+CREATE OR REPLACE FUNCTION "lambda_inbox".begin_prune(settings jsonb) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $_______________________________________________________________$
+DECLARE
+    grace CONSTANT float8 := 12 * 60 * 60;
+    retention float8 NOT NULL := settings ->> 'retention';
+    -- Null stands for all consumers.
+    names text[] := nullif(ARRAY(SELECT jsonb_array_elements_text(settings -> 'consumers')), '{*}');
+    run jsonb := jsonb_build_object('settings', settings) || '{"turns": [], "kept_seconds": {}, "deleted": {}, "rows": 0, "batches": 0}';
+    kept_seconds jsonb;
+    turns jsonb;
+BEGIN
+    PERFORM "lambda_inbox".check_source_retention(settings, names);
+    IF NOT "lambda_inbox".may_prune_now(NULL, (settings ->> 'batch_rows')::integer) THEN
+        RETURN run || '{"stopped": "another_runner"}';
+    END IF;
+
+    WITH pruned (name) AS (
+        SELECT unnest(coalesce(names, '{*}')) COLLATE "C"
+        UNION SELECT consumer FROM "lambda_inbox".inbox_retention WHERE names IS NULL
+        UNION SELECT jsonb_object_keys(settings -> 'retentions') WHERE names IS NULL
+        UNION SELECT consumer FROM "lambda_inbox".oldest_keys() WHERE names IS NULL
+    )
+    SELECT coalesce(jsonb_object_agg(name, seconds + grace), '{}'), coalesce(jsonb_agg(
+        jsonb_build_object('name', 'inbox/' || name, 'table', 'inbox', 'consumers', ARRAY[name], 'seconds', seconds) ORDER BY name
+    ) FILTER (WHERE name <> '*'), '[]')
+    INTO kept_seconds, turns
+    FROM pruned, greatest(
+        coalesce((settings -> 'retentions' ->> name)::float8, retention),
+        -- A prune of all consumers keeps each one's keys for at least as long as another deployment's prune has declared.
+        (SELECT r.seconds FROM "lambda_inbox".inbox_retention AS r WHERE r.consumer = name AND name <> '*' AND names IS NULL)) AS seconds;
+
+    IF names IS DISTINCT FROM '{}' THEN
+        turns := turns || jsonb_build_object(
+            'name', 'inbox_failure', 'table', 'inbox_failure', 'consumers', names, 'seconds', settings -> 'failure_retention');
+        -- prune() deletes a result after the keys of its time. Dropping a partition doesn't record that time, so the age decides.
+        IF settings @> '{"prunes_partitions": true, "dry_run": false}' AND to_regclass('"lambda_inbox".inbox_by_time') IS NOT NULL THEN
+            turns := turns || jsonb_build_object(
+                'name', 'inbox_call', 'table', 'inbox_call', 'consumers', names,
+                'seconds', (SELECT max(value::float8) FROM jsonb_each_text(kept_seconds)));
+        END IF;
+    END IF;
+    turns := turns || jsonb_build_object('name', 'outbox', 'table', 'outbox', 'seconds', settings -> 'outbox_retention');
+
+    -- Concurrent prunes must lock their rows in the same order, or they could deadlock.
+    PERFORM "lambda_inbox".note_prune(name, coalesce((settings -> 'retentions' ->> name)::float8, retention), NULL)
+    FROM unnest(coalesce(names, '{*}')) AS name WHERE settings @> '{"dry_run": false}' ORDER BY name COLLATE "C";
+    RETURN run || jsonb_build_object('turns', turns, 'kept_seconds', kept_seconds);
+EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+    RETURN run || '{"stopped": "locked"}';
+END $_______________________________________________________________$;
+
+-- Deletes up to `max_rows` of a turn's rows, or only counts all of them if that is 0. It starts no further slice after `deadline`. The
+-- result is like that of prune(), but `stopped` can also be 'locked'.
+--
+-- The slices are small and have delays between them, because a large DELETE writes a burst of WAL, and concurrent claims cannot commit
+-- until that is flushed. Smaller batches would help too, but each batch costs a transaction ID and a round trip.
+CREATE OR REPLACE FUNCTION "lambda_inbox".delete_in_slices(turn jsonb, max_rows integer, deadline timestamptz) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $_______________________________________________________________$
+DECLARE
+    names text[] := CASE WHEN jsonb_typeof(turn -> 'consumers') = 'array' THEN ARRAY(SELECT jsonb_array_elements_text(turn -> 'consumers')) END;
+    kept interval NOT NULL := make_interval(secs => (turn ->> 'seconds')::float8);
+    after text := turn ->> 'after';
+    slice_rows integer;
+    slice jsonb;
+    total bigint := 0;
+BEGIN
+    -- begin_prune() has declared the retentions, so prune() must not.
+    PERFORM set_config('inbox.has_declared', 'yes', true);
+    LOOP
+        slice_rows := least(max_rows, 250);
+        slice := CASE turn ->> 'table'
+            -- The retention has been compared with the source's, so this passes the shortest source lifetime that prune() accepts.
+            WHEN 'inbox' THEN "lambda_inbox".prune(names, greatest(kept, '1 minute'), '1 minute', slice_rows, after)
+            WHEN 'inbox_call' THEN "lambda_inbox".delete_results(names, now() - kept, false, slice_rows, after)
+            ELSE "lambda_inbox".prune_log(turn ->> 'table', kept, names, slice_rows, after)
+        END;
+        total := total + (slice ->> 'rows')::bigint;
+        max_rows := max_rows - slice_rows;
+        after := slice ->> 'next';
+        EXIT WHEN after IS NULL OR slice ->> 'stopped' IS NOT NULL OR max_rows = 0 OR clock_timestamp() >= deadline;
+        PERFORM pg_sleep(0.002);
+    END LOOP;
+    -- The report doesn't count the results of calls.
+    RETURN slice || jsonb_build_object('rows', CASE turn ->> 'table' WHEN 'inbox_call' THEN 0 ELSE total END);
+EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+    RETURN '{"rows": 0, "stopped": "locked"}';
+END $_______________________________________________________________$;
+
+-- Deletes one batch, and returns the run's next state. The batch ends early if it takes longer than `seconds_left`.
+CREATE OR REPLACE FUNCTION "lambda_inbox".prune_batch(run jsonb, seconds_left float8) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
+DECLARE
+    deadline timestamptz := clock_timestamp() + make_interval(secs => seconds_left);
+    max_rows integer := CASE WHEN run -> 'settings' @> '{"dry_run": false}' THEN (run #>> '{settings,batch_rows}')::integer ELSE 0 END;
+    turns jsonb := run -> 'turns';
+    turn jsonb;
+    batch jsonb;
+    deleted bigint;
+BEGIN
+    -- Turns without expired rows share a transaction, so that an idle prune takes few round trips, however many consumers there are.
+    LOOP
+        turn := turns -> 0;
+        turns := turns - 0;
+        batch := "lambda_inbox".delete_in_slices(turn, max_rows, deadline);
+        deleted := coalesce((run -> 'deleted' ->> (turn ->> 'name'))::bigint, 0) + (batch ->> 'rows')::bigint;
+        EXIT WHEN deleted > 0 OR batch ->> 'next' IS NOT NULL OR batch ->> 'stopped' IS NOT NULL OR turns = '[]' OR clock_timestamp() >= deadline;
+    END LOOP;
+
+    IF batch ->> 'stopped' = 'another_runner' THEN
+        turns := '[]';
+    ELSIF batch ->> 'stopped' = 'locked' THEN
+        -- The locked table is left for the next run, and the other tables continue.
+        turns := (SELECT coalesce(jsonb_agg(other), '[]') FROM jsonb_array_elements(turns) AS other WHERE other -> 'table' <> turn -> 'table');
+    ELSIF batch ->> 'next' IS NOT NULL THEN
+        turns := turns || (turn || jsonb_build_object('after', batch -> 'next'));
+    END IF;
+    RETURN jsonb_set(run, ARRAY['deleted', turn ->> 'name'], to_jsonb(deleted)) || jsonb_build_object(
+        'turns', turns,
+        'rows', (run ->> 'rows')::bigint + (batch ->> 'rows')::bigint,
+        'batches', (run ->> 'batches')::bigint + (deleted > 0 AND max_rows > 0 AND batch ->> 'stopped' IS NULL)::integer,
+        'stopped', coalesce(run ->> 'stopped', batch ->> 'stopped'));
+END $_______________________________________________________________$;
+
+-- Returns the run's report as JSON. PruneReport, in the store's prune/report.rs, describes the fields. A run that still has turns has
+-- stopped at its deadline.
+CREATE OR REPLACE FUNCTION "lambda_inbox".end_prune(run jsonb) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s' AS $_______________________________________________________________$
+DECLARE
+    settings jsonb := run -> 'settings';
+    names text[] := nullif(ARRAY(SELECT jsonb_array_elements_text(settings -> 'consumers')), '{*}');
+    stopped text := coalesce(run ->> 'stopped', CASE WHEN run -> 'turns' <> '[]' THEN 'deadline' END);
+    ages jsonb;
+    figures jsonb;
+    wrong_name jsonb;
+    consumers jsonb;
+    oldest_seconds float8;
+    absent text[];
+    others text[];
+    time_ordered_seconds float8;
+    unpruned_seconds float8;
+    warnings text[];
+BEGIN
+    BEGIN
+        ages := (SELECT jsonb_object_agg(consumer, seconds) FROM "lambda_inbox".oldest_keys());
+        figures := "lambda_inbox".prune_figures(names);
+        IF settings @> '{"dry_run": false}' THEN
+            wrong_name := "lambda_inbox".check_prune(coalesce(names, '{*}'), settings ->> 'function_name');
+        END IF;
+    EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+        -- The report has the figures that were read before the locked table.
+    END;
+
+    -- Lists the consumers that have keys, or had some before this run.
+    SELECT coalesce(jsonb_agg(jsonb_build_object(
+        'consumer', name, 'rows', deleted, 'oldest_seconds', age,
+        'kept_seconds', coalesce(run -> 'kept_seconds' -> name, run -> 'kept_seconds' -> '*', '0')
+    ) ORDER BY age DESC NULLS LAST, name), '[]'), max(age)
+    INTO consumers, oldest_seconds
+    FROM (SELECT jsonb_object_keys(ages) UNION SELECT jsonb_object_keys(run -> 'kept_seconds')) AS known (name),
+        CAST(ages ->> name AS float8) AS age, coalesce((run -> 'deleted' ->> ('inbox/' || name))::bigint, 0) AS deleted
+    WHERE (names IS NULL OR name = ANY (names)) AND (age IS NOT NULL OR deleted > 0);
+    absent := ARRAY(SELECT name FROM unnest(names) AS name WHERE NOT consumers @> jsonb_build_array(jsonb_build_object('consumer', name)));
+    others := ARRAY(SELECT key FROM jsonb_each_text(ages) WHERE key <> ALL (names) ORDER BY value::float8 DESC);
+
+    time_ordered_seconds := figures #>> '{time_ordered,oldest_seconds}';
+    warnings := array_remove(ARRAY[wrong_name ->> 'warning'], NULL);
+    -- This is only a warning, because a consumer may not have processed a message yet.
+    IF warnings = '{}' AND absent <> '{}' AND others <> '{}' AND time_ordered_seconds IS NULL THEN
+        warnings := warnings || format(
+            'there are no keys of %s, but there are keys of %s; check that the prune and the handler use the same consumer name',
+            array_to_string(absent, ', '), array_to_string(others[:10], ', '));
+    END IF;
+    IF figures ->> 'time_ordered' IS NOT NULL AND NOT settings @> '{"prunes_partitions": true}' THEN
+        warnings := warnings || 'the table inbox_by_time is not pruned here; use the Rust prune function or `inboxctl prune`'::text;
+        unpruned_seconds := time_ordered_seconds;
+    END IF;
+
+    RETURN jsonb_build_object(
+        'finished', stopped IS NULL AND unpruned_seconds IS NULL,
+        'stopped', stopped,
+        'dry_run', settings -> 'dry_run',
+        'rows', run -> 'rows',
+        'batches', run -> 'batches',
+        'oldest_seconds', greatest(oldest_seconds, unpruned_seconds),
+        'rows_left', coalesce(figures -> 'rows_left', '0'),
+        'consumers', consumers,
+        'other_consumers', others,
+        'wrong_name', wrong_name -> 'warning',
+        'warnings', warnings,
+        'time_ordered', figures -> 'time_ordered',
+        'failures', jsonb_build_object(
+            'rows', coalesce(run #> '{deleted,inbox_failure}', '0'), 'oldest_seconds', figures #> '{failures,oldest_seconds}'),
+        'outbox', jsonb_build_object('rows', coalesce(run #> '{deleted,outbox}', '0'), 'oldest_seconds', figures #> '{outbox,oldest_seconds}'),
+        'records', coalesce(wrong_name -> 'records', figures -> 'records'),
+        'oldest_transaction_seconds', figures -> 'oldest_transaction_seconds');
+END $_______________________________________________________________$;
 
 -- migrations/09_checks.sql
 
@@ -3171,12 +3432,16 @@ END $_______________________________________________________________$;
 GRANT EXECUTE ON FUNCTION
     "lambda_inbox".accept_call(uuid, text),
     "lambda_inbox".begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text),
+    "lambda_inbox".begin_prune(jsonb),
     "lambda_inbox".calls_of_message(text, integer),
     "lambda_inbox".check_consumer(text, text, text, text[]),
     "lambda_inbox".check_prune(text[], text),
+    "lambda_inbox".check_source_retention(jsonb, text[]),
     "lambda_inbox".claim_set(text, jsonb, interval, interval),
+    "lambda_inbox".delete_in_slices(jsonb, integer, timestamp with time zone),
     "lambda_inbox".delete_results(text[], timestamp with time zone, boolean, integer, text),
     "lambda_inbox".end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean),
+    "lambda_inbox".end_prune(jsonb),
     "lambda_inbox".failed_before(text, uuid[]),
     "lambda_inbox".find_unsent(text, text),
     "lambda_inbox".flush(),
@@ -3198,10 +3463,12 @@ GRANT EXECUTE ON FUNCTION
     "lambda_inbox".note_reader(text, text, text),
     "lambda_inbox".note_record(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, text, text, text, boolean, bigint, boolean),
     "lambda_inbox".note_sent(uuid[], text[], bytea[]),
+    "lambda_inbox".oldest_keys(),
     "lambda_inbox".other_readers(text, text, text),
     "lambda_inbox".outbox_backlog(),
     "lambda_inbox".outbox_id(text, text, text, bytea, text, integer),
     "lambda_inbox".parked_backlog(text[]),
+    "lambda_inbox".prune_batch(jsonb, double precision),
     "lambda_inbox".prune_figures(text[]),
     "lambda_inbox".prune_turns(text[], text),
     "lambda_inbox".publish(text, text, jsonb, text, integer, text, boolean, integer),
@@ -3292,7 +3559,7 @@ BEGIN
     END LOOP;
 END $_______________________________________________________________$;
 
--- prune() calls both note_prune() and delete_results(), so a role with its own grant on the first also needs the second.
+-- Every prune calls note_prune(), so a role with its own grant on that function also needs the prune's newer functions.
 DO $_______________________________________________________________$
 DECLARE
     grantee regrole;
@@ -3301,7 +3568,8 @@ BEGIN
         SELECT DISTINCT acl.grantee FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS acl
         WHERE p.oid = '"lambda_inbox".note_prune(text, float8, timestamptz)'::regprocedure AND acl.grantee NOT IN (0, p.proowner)
     LOOP
-        EXECUTE 'GRANT EXECUTE ON FUNCTION "lambda_inbox".delete_results(text[], timestamptz, boolean, integer, text) TO ' || grantee::text;
+        EXECUTE 'GRANT EXECUTE ON FUNCTION "lambda_inbox".begin_prune, "lambda_inbox".check_source_retention, "lambda_inbox".delete_in_slices, '
+            '"lambda_inbox".delete_results, "lambda_inbox".end_prune, "lambda_inbox".oldest_keys, "lambda_inbox".prune_batch TO ' || grantee::text;
     END LOOP;
 END $_______________________________________________________________$;
 
@@ -3322,7 +3590,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (35, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (36, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -3335,7 +3603,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 35 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 36 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -3455,5 +3723,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 35) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 36) AS version_after;
 COMMIT;

@@ -12,8 +12,10 @@ from .._core.ground.sql import _literal, _schema
 from .._core.postgres.version import OUTDATED, is_outdated_sql
 
 FIXES = {
-    # No such schema, table or function.
-    **dict.fromkeys(["3F000", "42P01", "42883"], "; run the migrations (`python -m lambda_inbox migrate`), and check the name of the schema"),
+    # No such schema or table.
+    **dict.fromkeys(["3F000", "42P01"], "; run the migrations (`python -m lambda_inbox migrate`), and check the name of the schema"),
+    # No such function.
+    "42883": f"; {OUTDATED}",
     "42501": "; connect as the tables' owner, or grant the role the privileges in roles/prune.sql",
 }
 
@@ -22,7 +24,7 @@ FIXES = {
 BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '10s'"
 
 
-def ask(run: Run, name: str, *values: str | list[str] | int | None) -> Any:
+def ask(run: Run, name: str, *values: str | list[str] | float | None) -> Any:
     """A list becomes an array of texts, and a text takes the type of its parameter. On outdated tables, it raises without calling."""
     try:
         call = f"{_schema()}.{name}({', '.join(map(_as_sql, values))})"
@@ -45,7 +47,7 @@ def first(run: Run, sql: str) -> Any:
     return value
 
 
-def _as_sql(value: str | list[str] | int | None) -> str:
+def _as_sql(value: str | list[str] | float | None) -> str:
     if isinstance(value, list):
         return f"ARRAY[{', '.join(map(_literal, value))}]"
     return _literal(value) if isinstance(value, str) else "NULL" if value is None else str(value)

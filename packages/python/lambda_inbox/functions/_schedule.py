@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from .._core.batch.report import write_metrics
@@ -22,6 +22,7 @@ def prune_handler(
     *,
     consumers: Sequence[str] | None = None,
     retention: str | None = None,
+    retention_per_consumer: Mapping[str, str] | None = None,
     source_retention: str | None = None,
     failure_retention: str | None = None,
     outbox_retention: str | None = None,
@@ -34,9 +35,10 @@ def prune_handler(
     strings such as "28d" or "1d 12h".
 
     Args:
-        consumers: The consumers whose keys and failures are deleted (PRUNE_CONSUMERS). Required.
+        consumers: The consumers whose keys and failures are deleted, or ["*"] for all (PRUNE_CONSUMERS). Required.
         retention: How long to keep keys (RETENTION). 12 hours are added. Required.
-        source_retention: How long the source can redeliver a message (SOURCE_RETENTION). A shorter `retention` is rejected. Required.
+        retention_per_consumer: Overrides `retention` for individual consumers, as in {"edi": "35d"} (RETENTION_PER_CONSUMER).
+        source_retention: How long the source can redeliver a message (SOURCE_RETENTION). A shorter retention is rejected. Required.
         failure_retention: How long to keep failure log entries (FAILURE_RETENTION). Defaults to "30d".
         outbox_retention: How long to keep sent outbox messages of all consumers (OUTBOX_RETENTION). Defaults to "7d".
         publish_to: The ARNs of the queues and topics whose outbox messages this function sends (PUBLISH_TO). Defaults to none.
@@ -44,6 +46,7 @@ def prune_handler(
     options = {
         "consumers": consumers,
         "retention": retention,
+        "retention_per_consumer": retention_per_consumer,
         "source_retention": source_retention,
         "failure_retention": failure_retention,
         "outbox_retention": outbox_retention,
@@ -96,7 +99,7 @@ def _prune_and_send(settings: PruneSettings, until: float) -> dict[str, Any]:
 
 def _prune_and_report(settings: PruneSettings, until: float) -> dict[str, Any]:
     began = time.monotonic()
-    answer, figures = connected(until, lambda run: prune(run, settings, False, until))
+    answer, report = connected(until, lambda run: prune(run, settings, False, until))
     seconds = round(time.monotonic() - began, 3)
     for warning in answer["warnings"]:
         json_log("warn", warning)
@@ -106,13 +109,13 @@ def _prune_and_report(settings: PruneSettings, until: float) -> dict[str, Any]:
         "rows": answer["rows"],
         "partitions_dropped": 0,
         "oldest_key": answer["oldest_seconds"] or 0,
-        "rows_left": figures["rows_left"],
-        "finished": int(answer["finished"] and "warning" not in figures),
-        "oldest_transaction": figures["oldest_transaction_seconds"] or 0,
+        "rows_left": report["rows_left"],
+        "finished": int(answer["finished"] and not report["wrong_name"]),
+        "oldest_transaction": report["oldest_transaction_seconds"] or 0,
         "duration": seconds,
     }
     # If the figures are missing, a 0 would end an alarm.
-    if records := figures.get("records"):
+    if records := report["records"]:
         metrics.update(parked_records=records["parked"], oldest_waiting_record=records["oldest_seconds"])
     write_metrics("prune", metrics)
     return answer

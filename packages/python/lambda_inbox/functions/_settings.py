@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeVar
 
@@ -19,14 +20,15 @@ T = TypeVar("T")
 OF_PRUNE = {
     "consumers": "PRUNE_CONSUMERS",
     "retention": "RETENTION",
+    "retention_per_consumer": "RETENTION_PER_CONSUMER",
     "source_retention": "SOURCE_RETENTION",
     "failure_retention": "FAILURE_RETENTION",
     "outbox_retention": "OUTBOX_RETENTION",
     "publish_to": "PUBLISH_TO",
 }
 
-# Rust's prune keeps keys longer or refuses to run because of these, so ignoring them could delete a key too early.
-ONLY_OF_RUST = ("RETENTION_PER_CONSUMER", "QUEUE_RETENTION", "QUEUES", "STREAMS")
+# Rust's prune refuses to run because of these, so ignoring them could delete a key too early.
+ONLY_OF_RUST = ("QUEUE_RETENTION", "QUEUES", "STREAMS")
 
 
 class PruneSettings(NamedTuple):
@@ -34,6 +36,7 @@ class PruneSettings(NamedTuple):
 
     consumers: list[str]
     retention: int
+    retention_per_consumer: dict[str, int]
     source_retention: int
     failure_retention: int
     outbox_retention: int
@@ -57,8 +60,9 @@ def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | No
         return parse(given, name)
 
     return PruneSettings(
-        read("consumers", _consumers_of, say="list the consumers to prune, such as payments"),
+        read("consumers", _consumers_of, say="list the consumers to prune, such as payments, or * for all"),
         read("retention", seconds_of, say="specify how long keys are kept, such as 28d"),
+        read("retention_per_consumer", _retentions_of, default=""),
         read(
             "source_retention",
             seconds_of,
@@ -85,9 +89,26 @@ def _list_of(value: object, name: str) -> list[str]:
 def _consumers_of(value: object, name: str) -> list[str]:
     if not (consumers := _list_of(value, name)):
         raise ValueError(f"{name} names no consumer")
-    for consumer in consumers:
-        check_consumer(consumer)
+    if "*" not in consumers:
+        for consumer in consumers:
+            check_consumer(consumer)
+    elif len(consumers) > 1:
+        raise ValueError(f"{name} must be either * or a list of names")
     return consumers
+
+
+def _retentions_of(value: object, name: str) -> dict[str, int]:
+    problem = f"{name} must give each consumer a duration, such as edi=35d,payments=20d, or a dict with these in code"
+    if not isinstance(value, (str, Mapping)):
+        raise TypeError(problem)
+    retentions = {}
+    for entry in value.items() if isinstance(value, Mapping) else [re.split(r"\s*=\s*", text) for text in _list_of(value, name)]:
+        if len(entry) != 2:
+            raise ValueError(problem)
+        consumer, duration = entry
+        check_consumer(consumer)
+        retentions[consumer] = seconds_of(duration, f"the value for {consumer} in {name}")
+    return retentions
 
 
 def destinations_of(value: object, name: str) -> list[Address]:

@@ -30,7 +30,7 @@ BEGIN
         'INSERT inbox_failure', 'INSERT outbox', 'INSERT inbox_parked', 'UPDATE outbox.status', 'UPDATE outbox.due_at',
         'UPDATE outbox.refusals', 'UPDATE outbox.error', 'UPDATE outbox.done_at', 'UPDATE inbox_parked', 'DELETE inbox_parked',
         'EXECUTE is_first_row_of_a_claim', 'EXECUTE flush', 'EXECUTE claim', 'EXECUTE has_committed', 'EXECUTE stored_id',
-        'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failed_attempt', 'EXECUTE log_failure', 'EXECUTE readable',
+        'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failed_attempt', 'EXECUTE readable',
         'EXECUTE watch_locks', 'EXECUTE limit_statement_time', 'EXECUTE next_outbox_position', 'EXECUTE lock_unsent', 'EXECUTE note_sent',
         'EXECUTE check_consumer', 'EXECUTE note_reader', 'EXECUTE former_name', 'EXECUTE other_readers', 'EXECUTE refuse_duplicates'
     ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
@@ -62,8 +62,7 @@ BEGIN
         GRANT EXECUTE ON FUNCTION
             lambda_inbox.claim_message(text, text, text, bytea, timestamptz, text, interval, interval, text, boolean),
             lambda_inbox.prove(text, boolean), lambda_inbox.look_up(text, text, text, bytea),
-            lambda_inbox.log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea),
-            lambda_inbox.log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)
+            lambda_inbox.log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea)
         TO "lambda_inbox_consumer";
         GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
         -- It adds messages, sends them, and notes that.

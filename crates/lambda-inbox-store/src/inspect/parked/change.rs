@@ -1,8 +1,8 @@
 //! Retries, drops or skips rows of `inbox_parked` at an operator's request.
 
 use super::list::{Change, ParkedFilter, SKIPPED_REASON};
-use crate::prune::sql::INDEX_ORDER_SETTINGS;
 use crate::schema::Schema;
+use crate::sql::INDEX_ORDER_SETTINGS;
 use crate::sql::template::Template;
 use crate::sql::{fetch, milliseconds};
 use sqlx::PgConnection;

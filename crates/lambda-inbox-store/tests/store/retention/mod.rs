@@ -8,4 +8,5 @@ mod layout;
 mod model;
 mod partitions;
 mod prune;
+mod run;
 pub(crate) mod support;

@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 35
+SCHEMA_VERSION_MIN = 36
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "log_failed_attempt"
+NEWEST_FUNCTION = "begin_prune"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "
