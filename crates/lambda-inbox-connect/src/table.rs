@@ -171,8 +171,8 @@ table! {
         /// The prune function reads the retention period of these queues, and checks that keys are
         /// kept at least as long: `[consumer=]queue,...`
         QUEUES = "LAMBDA_INBOX_QUEUES", Text("URLs or ARNs of SQS queues");
-        /// The former name of `LAMBDA_INBOX_SOURCE_RETENTION`, which only the Rust prune accepts.
-        /// If both are set, keys must outlive both.
+        /// The former name of `LAMBDA_INBOX_SOURCE_RETENTION`. Only the Rust prune accepts this
+        /// name. If both are set, keys must outlive both.
         QUEUE_RETENTION = "LAMBDA_INBOX_QUEUE_RETENTION", DURATION;
         /// The prune function checks that keys are kept at least as long as the records in these
         /// Kinesis or DynamoDB streams: `[consumer=]ARN,...`

@@ -11,13 +11,13 @@ const { ask } = require('./ask');
 
 const BATCH_ROWS = 5000;
 
-/** A batch ends early if it takes this long, because large results could otherwise exceed the role's statement timeout. */
+/** A batch ends early if it takes this long, because deleting large results of `once` could exceed the role's statement timeout. */
 const BATCH_MAX_MS = 1000;
 
-/** The delay between two batches, which leaves the disk to the consumers. */
+/** The delay between two batches, which leaves I/O capacity for the consumers. */
 const PAUSE_MS = 10;
 
-/** The longest time that is reserved for finishing the last batch, and for the report. */
+/** The maximum time reserved for finishing the last batch, and for the report. */
 const RESERVE_MAX_MS = 5000;
 
 /**
@@ -27,9 +27,9 @@ const RESERVE_MAX_MS = 5000;
 async function prune(run, settings, isDryRun, until) {
   const deadline = until - Math.min((until - Date.now()) / 3, RESERVE_MAX_MS);
   let state = await ask(run, 'begin_prune', settingsJson(settings, isDryRun));
-  while (state.turns.length && Date.now() < deadline) {
+  while (state.tasks.length && Date.now() < deadline) {
     state = await ask(run, 'prune_batch', JSON.stringify(state), Math.min(deadline - Date.now(), BATCH_MAX_MS) / 1000);
-    if (state.turns.length) await sleep(PAUSE_MS);
+    if (state.tasks.length) await sleep(PAUSE_MS);
   }
   const report = await ask(run, 'end_prune', JSON.stringify(state));
   return { answer: answerOf(settings, report), report };
@@ -40,7 +40,7 @@ function settingsJson(settings, isDryRun) {
   return JSON.stringify({
     consumers: settings.consumers,
     retention: settings.retention,
-    retentions: settings.retentionPerConsumer,
+    retention_per_consumer: settings.retentionPerConsumer,
     source_retention: settings.sourceRetention,
     failure_retention: settings.failureRetention,
     outbox_retention: settings.outboxRetention,
@@ -55,7 +55,7 @@ function answerOf(settings, { rows, finished, stopped, dry_run, oldest_seconds, 
   const consumers_with_keys = consumers.filter((entry) => entry.oldest_seconds !== null).map((entry) => entry.consumer);
   const answer = { rows, finished, stopped, dry_run, oldest_seconds, consumers_with_keys, warnings };
   if (!dry_run) return answer;
-  // `inboxctl verify` takes retention_seconds to mean that the prune lists its consumers, and that all of them have this retention.
+  // Include retention_seconds only if the consumers are listed by name and share one retention, because `inboxctl verify` assumes both.
   const hasOneRetention = !settings.consumers.includes('*') && !Object.keys(settings.retentionPerConsumer).length;
   return { ...answer, consumers, ...(hasOneRetention && { retention_seconds: settings.retention }) };
 }

@@ -16,7 +16,7 @@ const { schemaName } = require('../core/ground/sql');
 /** @typedef {ReturnType<typeof pruneSettings>} PruneSettings Its times are in seconds. */
 
 /** The prune's options and their variables. */
-const OF_PRUNE = {
+const PRUNE_VARIABLES = {
   consumers: 'PRUNE_CONSUMERS',
   retention: 'RETENTION',
   retentionPerConsumer: 'RETENTION_PER_CONSUMER',
@@ -26,8 +26,8 @@ const OF_PRUNE = {
   publishTo: 'PUBLISH_TO',
 };
 
-/** Rust's prune refuses to run because of these, so ignoring them could delete a key too early. */
-const ONLY_OF_RUST = ['QUEUE_RETENTION', 'QUEUES', 'STREAMS'];
+/** Only the Rust prune checks the retention against these. They are rejected here, because ignoring them could delete keys too early. */
+const RUST_ONLY_VARIABLES = ['QUEUE_RETENTION', 'QUEUES', 'STREAMS'];
 
 /**
  * `spell` gives an option's name as its user writes it.
@@ -35,32 +35,32 @@ const ONLY_OF_RUST = ['QUEUE_RETENTION', 'QUEUES', 'STREAMS'];
  * @param {(option: string) => string} [spell]
  */
 function pruneSettings(options, spell = (option) => option) {
-  checkOptions('pruneHandler', options, Object.keys(OF_PRUNE));
+  checkOptions('pruneHandler', options, Object.keys(PRUNE_VARIABLES));
   schemaName();
-  const foreign = ONLY_OF_RUST.find(variable);
+  const foreign = RUST_ONLY_VARIABLES.find(variable);
   if (foreign) {
     throw new TypeError(
       `LAMBDA_INBOX_${foreign} works only in the prune for Rust; unset it, and set LAMBDA_INBOX_RETENTION and ` +
         'LAMBDA_INBOX_SOURCE_RETENTION to the longest retention periods that these consumers need',
     );
   }
-  /** @type {(option: keyof PruneOptions, parse: (value: any, name: string) => any, otherwise: { value?: string, say?: string }) => any} */
-  const read = (option, parse, { value, say }) => {
-    const name = `${spell(option)} (or LAMBDA_INBOX_${OF_PRUNE[option]})`;
-    const given = options[option] ?? variable(OF_PRUNE[option]) ?? value;
-    if (given === undefined) throw new TypeError(`${name} is not set; ${say}`);
+  /** @type {(option: keyof PruneOptions, parse: (value: any, name: string) => any, otherwise: { value?: string, hint?: string }) => any} */
+  const read = (option, parse, { value, hint }) => {
+    const name = `${spell(option)} (or LAMBDA_INBOX_${PRUNE_VARIABLES[option]})`;
+    const given = options[option] ?? variable(PRUNE_VARIABLES[option]) ?? value;
+    if (given === undefined) throw new TypeError(`${name} is not set; ${hint}`);
     return parse(given, name);
   };
   return {
     /** @type {string[]} */
-    consumers: read('consumers', consumersOf, { say: 'list the consumers to prune, such as payments, or * for all' }),
+    consumers: read('consumers', consumersOf, { hint: 'list the consumers to prune, such as payments, or * for all' }),
     /** @type {number} */
-    retention: read('retention', secondsOf, { say: 'specify how long keys are kept, such as 28d' }),
+    retention: read('retention', secondsOf, { hint: 'specify how long keys are kept, such as 28d' }),
     /** @type {Record<string, number>} */
     retentionPerConsumer: read('retentionPerConsumer', retentionsOf, { value: '' }),
     /** @type {number} */
     sourceRetention: read('sourceRetention', secondsOf, {
-      say: 'specify how long a message can be redelivered, such as 18d for 4 days in its queue and 14 in the dead-letter queue',
+      hint: 'specify how long a message can be redelivered, such as 18d for 4 days in its queue and 14 in the dead-letter queue',
     }),
     /** @type {number} */
     failureRetention: read('failureRetention', secondsOf, { value: '30d' }),
@@ -89,7 +89,7 @@ function consumersOf(value, name) {
 
 /** @type {(value: unknown, name: string) => Record<string, number>} */
 function retentionsOf(value, name) {
-  const problem = `${name} must give each consumer a duration, such as edi=35d,payments=20d, or an object with these in code`;
+  const problem = `${name} must give each consumer a duration, such as edi=35d,payments=20d, or in code { edi: '35d' }`;
   if (typeof value !== 'string' && Object.getPrototypeOf(value) !== Object.prototype) throw new TypeError(problem);
   const entries = typeof value === 'string' ? listOf(value, name).map((entry) => entry.split(/\s*=\s*/)) : Object.entries(Object(value));
   return Object.fromEntries(
@@ -120,7 +120,7 @@ function checkOptions(form, options, known) {
 
 /** Names the variables that neither handler reads. A deployment may give both the same ones. */
 function warnOfOthers() {
-  warnOfVariables([...VARIABLES, ...Object.values(OF_PRUNE), 'SCHEMA', 'CONSUMER_ROLES', 'SQL_SHA256'], jsonLog());
+  warnOfVariables([...VARIABLES, ...Object.values(PRUNE_VARIABLES), 'SCHEMA', 'CONSUMER_ROLES', 'SQL_SHA256'], jsonLog());
 }
 
 module.exports = { checkOptions, destinationsOf, pruneSettings, warnOfOthers };

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 pub struct PruneReport {
     /// Whether the run finished without stopping early. If not, the next run continues the work.
+    /// In Node and Python, this is also false while `inbox_by_time` has keys of these consumers.
     pub finished: bool,
     /// The reason why the run stopped early.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -24,7 +25,7 @@ pub struct PruneReport {
     #[serde(default)]
     pub seconds: f64,
     /// The age of the oldest key left in the keyed table, among the pruned consumers. It is counted
-    /// from when the message was processed.
+    /// from when the message was processed. Node and Python also include `inbox_by_time`.
     pub oldest_seconds: Option<f64>,
     /// The number of rows that remain in the key tables, estimated from the last ANALYZE.
     #[serde(default)]
@@ -47,10 +48,11 @@ pub struct PruneReport {
     /// The result for the time-ordered table, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ordered: Option<TimeOrderedPruned>,
-    /// The result for the failure log, unless the deadline left no time to collect it.
+    /// The result for the failure log, or `None` if there was no time for the statistics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<TablePruned>,
-    /// The result for the outbox's sent and skipped messages, with the same exception.
+    /// The result for the outbox's sent and skipped messages, or `None` if there was no time for
+    /// the statistics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outbox: Option<TablePruned>,
     /// The pruned consumers' backlog in `inbox_parked`. If `wrong_name` is set, it also includes

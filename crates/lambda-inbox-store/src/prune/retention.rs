@@ -119,7 +119,8 @@ impl Retention {
         self.outbox
     }
 
-    /// Returns how long this retention alone keeps a consumer's keys, including the grace period.
+    /// Returns a consumer's configured retention plus the grace period, ignoring the table
+    /// `inbox_retention`. The doctor uses this, whereas the prune asks `begin_prune`.
     pub(crate) fn kept_seconds(&self, consumer: &str) -> f64 {
         let keys = match (Consumer::new(consumer), &self.only) {
             (Ok(consumer), Some(only)) if only.contains(&consumer) => self.of(&consumer),
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retention_beyond_every_calendar_is_a_century() {
+    fn a_retention_is_capped_at_100_years() {
         assert!(Retention::new(Duration::MAX).kept_seconds("payments") < 3.2e9);
     }
 }

@@ -28,10 +28,11 @@ pub(super) struct Run<'a> {
     pub(super) until: Instant,
 }
 
-/// The fields that Rust reads of the state that the SQL functions pass to each other.
+/// The part of the run's state that Rust needs. The complete JSON is passed unchanged to the next
+/// SQL function.
 #[derive(Default, Deserialize)]
 struct State {
-    turns: Vec<IgnoredAny>,
+    tasks: Vec<IgnoredAny>,
     kept_seconds: KeptSeconds,
     rows: u64,
     batches: u64,
@@ -51,36 +52,38 @@ impl Run<'_> {
     pub(super) async fn prune(mut self) -> Result<PruneReport, PruneError> {
         let started_at = Instant::now();
         let Some(is_time_ordered) = self.check_schema().await? else {
-            return Ok(self.report_without_figures(&State::out_of_time()));
+            return Ok(self.partial_report(&State::out_of_time()));
         };
         let schema = self.pruner.schema.quoted();
         let begin = format!("{schema}.begin_prune($1::jsonb)");
         let settings = settings_json(self.pruner);
-        let Some((mut state, mut json)) = self.select::<State>(&begin, &settings).await? else {
-            return Ok(self.report_without_figures(&State::out_of_time()));
+        let Some((mut state, mut state_json)) = self.query_json::<State>(&begin, &settings).await?
+        else {
+            return Ok(self.partial_report(&State::out_of_time()));
         };
-        // A run that has already stopped doesn't know the other prunes' retentions.
+        // Skip the partitions if `begin_prune` couldn't get a lock, because another prune may be
+        // working on them, and the retentions may be incomplete.
         let partitions = match is_time_ordered && state.stopped.is_none() {
             true => Some(self.maintain_partitions(&state.kept_seconds).await?),
             false => None,
         };
 
-        while !state.turns.is_empty() && !self.time_left().is_zero() {
+        while !state.tasks.is_empty() && !self.time_left().is_zero() {
             let seconds_left = self.time_left().as_secs_f64();
             let batch = format!("{schema}.prune_batch($1::jsonb, {seconds_left})");
-            let Some(next) = self.select(&batch, &json).await? else {
+            let Some(next) = self.query_json(&batch, &state_json).await? else {
                 break;
             };
-            (state, json) = next;
-            if !state.turns.is_empty() {
+            (state, state_json) = next;
+            if !state.tasks.is_empty() {
                 sleep(self.pruner.pause).await;
             }
         }
 
         let end = format!("{schema}.end_prune($1::jsonb)");
-        let mut report = match self.select(&end, &json).await? {
+        let mut report = match self.query_json(&end, &state_json).await? {
             Some((report, _)) => report,
-            None => self.report_without_figures(&state),
+            None => self.partial_report(&state),
         };
         if let Some((pruned, stopped)) = partitions {
             report.add_partitions(pruned, stopped);
@@ -95,7 +98,7 @@ impl Run<'_> {
         let is_supported = ddl::exists_and_is_supported_sql(&self.pruner.schema);
         let facts = format!("json_build_array({is_supported}, to_regclass($1) IS NOT NULL)::text");
         let table = time_ordered_table(&self.pruner.schema);
-        match self.select::<(bool, bool)>(&facts, &table).await? {
+        match self.query_json::<(bool, bool)>(&facts, &table).await? {
             Some(((false, _), _)) => Err(OutdatedSchema.into()),
             found => Ok(found.map(|((_, is_time_ordered), _)| is_time_ordered)),
         }
@@ -126,7 +129,7 @@ impl Run<'_> {
 
     /// Evaluates an SQL expression in its own transaction, with `argument` as `$1`. Returns its JSON
     /// both parsed and as text, or `None` if the statement timed out and was rolled back.
-    async fn select<T: DeserializeOwned>(
+    async fn query_json<T: DeserializeOwned>(
         &mut self,
         expression: &str,
         argument: &str,
@@ -158,9 +161,9 @@ impl Run<'_> {
     }
 
     /// Returns the report for a run whose deadline left no time for `end_prune`.
-    fn report_without_figures(&self, state: &State) -> PruneReport {
-        let has_turns = !state.turns.is_empty();
-        let stopped = state.stopped.or(has_turns.then_some(Stopped::Deadline));
+    fn partial_report(&self, state: &State) -> PruneReport {
+        let has_tasks = !state.tasks.is_empty();
+        let stopped = state.stopped.or(has_tasks.then_some(Stopped::Deadline));
         PruneReport {
             finished: stopped.is_none(),
             stopped,
@@ -186,7 +189,7 @@ fn settings_json(pruner: &Pruner) -> String {
     let settings = json!({
         "consumers": consumers,
         "retention": seconds(retention.of_others()),
-        "retentions": retentions,
+        "retention_per_consumer": retentions,
         "failure_retention": seconds(retention.of_failures()),
         "outbox_retention": seconds(retention.of_outbox()),
         "batch_rows": pruner.batch_rows,

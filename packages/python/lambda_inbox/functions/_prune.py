@@ -13,24 +13,24 @@ from ._settings import PruneSettings
 
 BATCH_ROWS = 5000
 
-# A batch ends early after this many seconds, because large results could otherwise exceed the role's statement timeout.
-BATCH_MAX = 1
+# A batch ends early if it takes this long, because deleting large results of `once` could exceed the role's statement timeout.
+BATCH_MAX_SECONDS = 1
 
-# The delay between two batches, in seconds. It leaves the disk to the consumers.
-PAUSE = 0.01
+# The delay between two batches, which leaves I/O capacity for the consumers.
+PAUSE_SECONDS = 0.01
 
-# The most seconds that are reserved for finishing the last batch, and for the report.
-RESERVE_MAX = 5
+# The maximum time reserved for finishing the last batch, and for the report.
+RESERVE_MAX_SECONDS = 5
 
 
 def prune(run: Run, settings: PruneSettings, is_dry_run: bool, until: float) -> tuple[dict[str, Any], dict[str, Any]]:
     """Returns the handler's response, and the whole report of the SQL function end_prune. A dry run only counts."""
-    deadline = until - min((until - time.monotonic()) / 3, RESERVE_MAX)
+    deadline = until - min((until - time.monotonic()) / 3, RESERVE_MAX_SECONDS)
     state = ask(run, "begin_prune", _settings_json(settings, is_dry_run))
-    while state["turns"] and time.monotonic() < deadline:
-        state = ask(run, "prune_batch", json.dumps(state), min(deadline - time.monotonic(), BATCH_MAX))
-        if state["turns"]:
-            time.sleep(PAUSE)
+    while state["tasks"] and time.monotonic() < deadline:
+        state = ask(run, "prune_batch", json.dumps(state), min(deadline - time.monotonic(), BATCH_MAX_SECONDS))
+        if state["tasks"]:
+            time.sleep(PAUSE_SECONDS)
     report = ask(run, "end_prune", json.dumps(state))
     return _answer_of(settings, report), report
 
@@ -39,7 +39,7 @@ def _settings_json(settings: PruneSettings, is_dry_run: bool) -> str:
     fields = {
         "consumers": settings.consumers,
         "retention": settings.retention,
-        "retentions": settings.retention_per_consumer,
+        "retention_per_consumer": settings.retention_per_consumer,
         "source_retention": settings.source_retention,
         "failure_retention": settings.failure_retention,
         "outbox_retention": settings.outbox_retention,
@@ -55,7 +55,7 @@ def _answer_of(settings: PruneSettings, report: dict[str, Any]) -> dict[str, Any
     answer["consumers_with_keys"] = [entry["consumer"] for entry in report["consumers"] if entry["oldest_seconds"] is not None]
     if report["dry_run"]:
         answer["consumers"] = report["consumers"]
-        # `inboxctl verify` takes retention_seconds to mean that the prune lists its consumers, and that all of them have this retention.
+        # Include retention_seconds only if the consumers are listed by name and share one retention, because `inboxctl verify` assumes both.
         if "*" not in settings.consumers and not settings.retention_per_consumer:
             answer["retention_seconds"] = settings.retention
     return answer

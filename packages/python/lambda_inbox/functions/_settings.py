@@ -17,7 +17,7 @@ from .._core.settings import _variable, warn_of_variables
 T = TypeVar("T")
 
 # The prune's options and their variables.
-OF_PRUNE = {
+PRUNE_VARIABLES = {
     "consumers": "PRUNE_CONSUMERS",
     "retention": "RETENTION",
     "retention_per_consumer": "RETENTION_PER_CONSUMER",
@@ -27,8 +27,8 @@ OF_PRUNE = {
     "publish_to": "PUBLISH_TO",
 }
 
-# Rust's prune refuses to run because of these, so ignoring them could delete a key too early.
-ONLY_OF_RUST = ("QUEUE_RETENTION", "QUEUES", "STREAMS")
+# Only the Rust prune checks the retention against these. They are rejected here, because ignoring them could delete keys too early.
+RUST_ONLY_VARIABLES = ("QUEUE_RETENTION", "QUEUES", "STREAMS")
 
 
 class PruneSettings(NamedTuple):
@@ -46,27 +46,27 @@ class PruneSettings(NamedTuple):
 def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | None = None) -> PruneSettings:
     """`spellings` has the options' names as their user writes them."""
     schema_name()
-    if foreign := next(filter(_variable, ONLY_OF_RUST), None):
+    if foreign := next(filter(_variable, RUST_ONLY_VARIABLES), None):
         raise ValueError(
             f"LAMBDA_INBOX_{foreign} works only in the prune for Rust; unset it, and set LAMBDA_INBOX_RETENTION and "
             "LAMBDA_INBOX_SOURCE_RETENTION to the longest retention periods that these consumers need"
         )
 
-    def read(option: str, parse: Callable[[Any, str], T], *, default: str | None = None, say: str = "") -> T:
-        name = f"{(spellings or {}).get(option, option)} (or LAMBDA_INBOX_{OF_PRUNE[option]})"
-        given = (_variable(OF_PRUNE[option]) or default) if options.get(option) is None else options[option]
+    def read(option: str, parse: Callable[[Any, str], T], *, default: str | None = None, hint: str = "") -> T:
+        name = f"{(spellings or {}).get(option, option)} (or LAMBDA_INBOX_{PRUNE_VARIABLES[option]})"
+        given = (_variable(PRUNE_VARIABLES[option]) or default) if options.get(option) is None else options[option]
         if given is None:
-            raise ValueError(f"{name} is not set; {say}")
+            raise ValueError(f"{name} is not set; {hint}")
         return parse(given, name)
 
     return PruneSettings(
-        read("consumers", _consumers_of, say="list the consumers to prune, such as payments, or * for all"),
-        read("retention", seconds_of, say="specify how long keys are kept, such as 28d"),
+        read("consumers", _consumers_of, hint="list the consumers to prune, such as payments, or * for all"),
+        read("retention", seconds_of, hint="specify how long keys are kept, such as 28d"),
         read("retention_per_consumer", _retentions_of, default=""),
         read(
             "source_retention",
             seconds_of,
-            say="specify how long a message can be redelivered, such as 18d for 4 days in its queue and 14 in the dead-letter queue",
+            hint="specify how long a message can be redelivered, such as 18d for 4 days in its queue and 14 in the dead-letter queue",
         ),
         read("failure_retention", seconds_of, default="30d"),
         read("outbox_retention", seconds_of, default="7d"),
@@ -76,7 +76,7 @@ def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | No
 
 def warn_of_others() -> None:
     """Names the variables that neither handler reads. A deployment may give both the same ones."""
-    warn_of_variables([*VARIABLES, *OF_PRUNE.values(), "SCHEMA", "CONSUMER_ROLES", "SQL_SHA256"], json_log)
+    warn_of_variables([*VARIABLES, *PRUNE_VARIABLES.values(), "SCHEMA", "CONSUMER_ROLES", "SQL_SHA256"], json_log)
 
 
 def _list_of(value: object, name: str) -> list[str]:
@@ -98,7 +98,7 @@ def _consumers_of(value: object, name: str) -> list[str]:
 
 
 def _retentions_of(value: object, name: str) -> dict[str, int]:
-    problem = f"{name} must give each consumer a duration, such as edi=35d,payments=20d, or a dict with these in code"
+    problem = f"{name} must give each consumer a duration, such as edi=35d,payments=20d, or in code {{'edi': '35d'}}"
     if not isinstance(value, (str, Mapping)):
         raise TypeError(problem)
     retentions = {}

@@ -11,7 +11,7 @@ const OLD_FAILURES: &str = "INSERT INTO lambda_inbox.inbox_failure (failed_at, c
 /// Returns the settings of a prune of all consumers after 28 days, with `changes` applied.
 fn settings(changes: &Value) -> Value {
     let mut settings = json!({
-        "consumers": ["*"], "retention": 28.0 * DAY, "retentions": {}, "source_retention": 18.0 * DAY,
+        "consumers": ["*"], "retention": 28.0 * DAY, "retention_per_consumer": {}, "source_retention": 18.0 * DAY,
         "failure_retention": 30.0 * DAY, "outbox_retention": 7.0 * DAY, "batch_rows": 1_000, "dry_run": false,
     });
     for (name, value) in changes.as_object().unwrap() {
@@ -47,17 +47,31 @@ async fn a_backlog_takes_turns_with_the_other_consumers_and_tables() {
     world.keys("payments", 2, 40.0 * DAY).await;
     world.run(OLD_FAILURES).await;
     let mut run = begin(&mut world, json!({})).await.unwrap();
-    for _ in 0..3 {
+    for _ in 0..2 {
         run = batch(&mut world, &run, 600).await;
     }
     let left = world.texts("SELECT consumer || count(*) FROM lambda_inbox.inbox GROUP BY consumer");
-    assert_eq!(left.await, ["backlog4000"]);
+    assert_eq!(left.await, ["backlog3005"]);
     assert_eq!(world.count("inbox_failure").await, 0);
     let report = end(&mut world, &run).await;
     assert_eq!(
         json!([report["rows"], report["finished"], report["stopped"]]),
-        json!([1_005, false, "deadline"])
+        json!([2_000, false, "deadline"])
     );
+}
+
+#[tokio::test]
+async fn consumers_with_few_expired_keys_share_a_batch_and_the_oldest_keys_go_first() {
+    let mut world = World::new().await;
+    let fill = "INSERT INTO lambda_inbox.inbox (consumer, source, message_id, processed_at, fingerprint) \
+         SELECT 'tenant-' || n, 'sqs', n, now() - n * interval '1 day', '\\x00' FROM generate_series(101, 300) AS n";
+    world.run(fill).await;
+    let run = begin(&mut world, json!({"batch_rows": 30})).await.unwrap();
+    batch(&mut world, &run, 600).await;
+    let oldest_left = "SELECT max(consumer) FROM lambda_inbox.inbox";
+    assert_eq!(world.texts(oldest_left).await, ["tenant-270"]);
+    let report = world.prune(usual()).await;
+    assert_eq!((report.rows, report.batches), (170, 4));
 }
 
 #[tokio::test]
@@ -65,9 +79,12 @@ async fn a_batch_without_time_ends_after_one_slice_and_the_next_batch_continues(
     let mut world = World::new().await;
     world.keys("payments", 600, 40.0 * DAY).await;
     let mut run = begin(&mut world, json!({})).await.unwrap();
-    run = batch(&mut world, &run, 0).await;
+    // The first two tasks are the outbox and the failure log.
+    for _ in 0..3 {
+        run = batch(&mut world, &run, 0).await;
+    }
     assert_eq!(world.count("inbox").await, 350);
-    while run["turns"] != json!([]) {
+    while run["tasks"] != json!([]) {
         run = batch(&mut world, &run, 0).await;
     }
     let report = end(&mut world, &run).await;
@@ -111,6 +128,26 @@ async fn the_report_has_the_age_of_the_keys_although_another_table_cannot_be_rea
     );
     // A backlog of 0 would clear the alarms for parked records.
     assert_eq!(report.records, None);
+
+    // Here the statement times out before the lock does.
+    let run = begin(&mut world, json!({"dry_run": true})).await.unwrap();
+    let mut other = world.database.connect().await.unwrap();
+    std::mem::swap(&mut world.connection, &mut other);
+    world.run("SET statement_timeout = '900ms'").await;
+    assert!(end(&mut world, &run).await["oldest_seconds"].is_number());
+}
+
+/// `inboxctl verify` compares this retention with the queue's.
+#[tokio::test]
+async fn a_dry_run_that_gives_way_to_another_prune_still_reports_the_retention() {
+    let mut world = World::new().await;
+    world.keys("payments", 1, DAY).await;
+    world
+        .run("BEGIN; SELECT lambda_inbox.may_prune_now(NULL, 1)")
+        .await;
+    let report = world.prune(usual().dry_run(true)).await;
+    assert_eq!(report.stopped, Some(Stopped::AnotherRunner));
+    assert_eq!(report.consumers[0].kept_seconds, 14.5 * DAY);
 }
 
 #[tokio::test]
@@ -124,15 +161,15 @@ async fn only_the_retentions_that_apply_must_cover_the_source() {
             "increase LAMBDA_INBOX_RETENTION to",
         ),
         (
-            json!({"retention": short, "retentions": {"edi": long}}),
+            json!({"retention": short, "retention_per_consumer": {"edi": long}}),
             "18 days or more",
         ),
         (
-            json!({"retentions": {"edi": short}}),
+            json!({"retention_per_consumer": {"edi": short}}),
             "the value for edi in",
         ),
         (
-            json!({"consumers": ["edi"], "retentions": {"edi": short}}),
+            json!({"consumers": ["edi"], "retention_per_consumer": {"edi": short}}),
             "the value for edi in",
         ),
         (json!({"source_retention": 18}), "such as 18d"),
@@ -144,8 +181,8 @@ async fn only_the_retentions_that_apply_must_cover_the_source() {
     assert_eq!(world.count("inbox_retention").await, 0);
 
     for changes in [
-        json!({"consumers": ["edi"], "retention": short, "retentions": {"edi": long}}),
-        json!({"consumers": ["payments"], "retentions": {"edi": short}}),
+        json!({"consumers": ["edi"], "retention": short, "retention_per_consumer": {"edi": long}}),
+        json!({"consumers": ["payments"], "retention_per_consumer": {"edi": short}}),
     ] {
         begin(&mut world, changes).await.unwrap();
     }
@@ -160,7 +197,7 @@ async fn a_run_knows_the_retention_of_consumers_without_keys() {
     let mut world = World::new().await;
     let declares = Retention::new(days(60)).only([consumer("other-stack")]);
     world.prune(keeping(declares)).await;
-    let changes = json!({"retentions": {"edi": 35.0 * DAY, "other-stack": 20.0 * DAY}});
+    let changes = json!({"retention_per_consumer": {"edi": 35.0 * DAY, "other-stack": 20.0 * DAY}});
     let run = begin(&mut world, changes).await.unwrap();
     let kept_days =
         ["*", "edi", "other-stack"].map(|name| run["kept_seconds"][name].as_f64().unwrap() / DAY);
@@ -199,7 +236,7 @@ async fn beside_an_open_snapshot_each_key_is_read_a_few_times_however_many_have_
 
     let mut run = begin(&mut world, json!({"batch_rows": 300})).await.unwrap();
     let mut read = 0;
-    while run["turns"] != json!([]) {
+    while run["tasks"] != json!([]) {
         world.run("BEGIN").await;
         read -= world.number(READ).await;
         run = batch(&mut world, &run, 600).await;
