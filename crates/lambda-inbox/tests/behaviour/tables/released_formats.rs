@@ -23,9 +23,8 @@ const VERSION_26: &str = include_str!("../../formats/26.sql");
 const VERSION_27: &str = include_str!("../../formats/27.sql");
 const VERSION_28: &str = include_str!("../../formats/28.sql");
 const VERSION_32: &str = include_str!("../../formats/32.sql");
-const VERSION_33: &str = include_str!("../../formats/33.sql");
-const VERSION_34: &str = include_str!("../../formats/34.sql");
 const VERSION_35: &str = include_str!("../../formats/35.sql");
+const VERSION_36: &str = include_str!("../../formats/36.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 9] = [
     "inbox",
@@ -100,18 +99,13 @@ async fn a_database_of_version_32_opens_whole() {
 }
 
 #[tokio::test]
-async fn a_database_of_version_33_opens_whole() {
-    opens_whole(VERSION_33, &TABLES).await;
-}
-
-#[tokio::test]
-async fn a_database_of_version_34_opens_whole() {
-    opens_whole(VERSION_34, &TABLES).await;
-}
-
-#[tokio::test]
 async fn a_database_of_version_35_opens_whole() {
     opens_whole(VERSION_35, &TABLES).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_36_opens_whole() {
+    opens_whole(VERSION_36, &TABLES).await;
 }
 
 #[tokio::test]
@@ -160,13 +154,13 @@ async fn each_record_that_version_32_has_kept_runs_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn each_record_that_version_34_has_kept_runs_once_and_in_order() {
-    each_record_runs_once_and_in_order(VERSION_34).await;
+async fn each_record_that_version_35_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_35).await;
 }
 
 #[tokio::test]
-async fn each_record_that_version_35_has_kept_runs_once_and_in_order() {
-    each_record_runs_once_and_in_order(VERSION_35).await;
+async fn each_record_that_version_36_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_36).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -225,13 +219,13 @@ async fn what_version_32_has_published_is_sent_in_order_and_keeps_its_ids() {
 }
 
 #[tokio::test]
-async fn what_version_34_has_published_is_sent_in_order_and_keeps_its_ids() {
-    published_messages_keep_their_order_and_ids(VERSION_34).await;
+async fn what_version_35_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_35).await;
 }
 
 #[tokio::test]
-async fn what_version_35_has_published_is_sent_in_order_and_keeps_its_ids() {
-    published_messages_keep_their_order_and_ids(VERSION_35).await;
+async fn what_version_36_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_36).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
@@ -292,13 +286,13 @@ async fn the_results_of_version_32_are_replayed_and_its_unknown_calls_are_not_re
 }
 
 #[tokio::test]
-async fn the_results_of_version_34_are_replayed_and_its_unknown_calls_are_not_repeated() {
-    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_34).await;
+async fn the_results_of_version_35_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_35).await;
 }
 
 #[tokio::test]
-async fn the_results_of_version_35_are_replayed_and_its_unknown_calls_are_not_repeated() {
-    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_35).await;
+async fn the_results_of_version_36_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_36).await;
 }
 
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
@@ -351,13 +345,13 @@ async fn the_long_results_of_version_32_are_replayed() {
 }
 
 #[tokio::test]
-async fn the_long_results_of_version_34_are_replayed() {
-    long_results_are_replayed(VERSION_34).await;
+async fn the_long_results_of_version_35_are_replayed() {
+    long_results_are_replayed(VERSION_35).await;
 }
 
 #[tokio::test]
-async fn the_long_results_of_version_35_are_replayed() {
-    long_results_are_replayed(VERSION_35).await;
+async fn the_long_results_of_version_36_are_replayed() {
+    long_results_are_replayed(VERSION_36).await;
 }
 
 async fn long_results_are_replayed(dump: &str) {
