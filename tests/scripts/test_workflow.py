@@ -14,9 +14,14 @@ class Workflow(unittest.TestCase):
         self.assertEqual(set(" ".join(jobs).split()), set(short.split()))
 
     def test_other_tests_has_every_module_that_make_test_cannot_run_whole(self):
-        [profile] = re.findall(r'^\[profile.other-tests]\n.*?"""(.*?)"""', (ROOT / ".config/nextest.toml").read_text(), re.MULTILINE | re.DOTALL)
+        [profile] = re.findall(
+            r'^\[profile.other-tests]\n.*?"""(.*?)"""', (ROOT / ".config/nextest.toml").read_text(), re.MULTILINE | re.DOTALL
+        )
         selected = "|".join(re.findall(r"\| test\(/(.*)/\)", profile))
-        modules = [*incomplete_modules(ROOT / "crates/lambda-inbox/tests/behaviour"), *incomplete_modules(ROOT / "crates/lambda-inbox-store/tests/store")]
+        modules = [
+            *incomplete_modules(ROOT / "crates/lambda-inbox/tests/behaviour"),
+            *incomplete_modules(ROOT / "crates/lambda-inbox-store/tests/store"),
+        ]
         self.assertIn("keys::edi::", modules)
         self.assertEqual([module for module in modules if not re.match(selected, module)], [], "add these to .config/nextest.toml")
 

@@ -19,7 +19,10 @@ const HASHES: &[(i64, &str)] = &[
         35,
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
-    (36, "8e31f55d50d5a97d8dc23995ef6c0f184f04f542e707806580a9637ec3629d76"),
+    (
+        36,
+        "8e31f55d50d5a97d8dc23995ef6c0f184f04f542e707806580a9637ec3629d76",
+    ),
 ];
 
 /// The schema version of the last release, whose functions keep running during a deployment.
