@@ -1,6 +1,6 @@
 //! Mappings of Kinesis, DynamoDB, Kafka and Amazon MQ.
 
-use super::{Said, assert_has, check, file, report};
+use super::{Said, assert_has, check, report};
 use serde_json::{Value, json};
 use std::path::Path;
 
