@@ -1,46 +1,97 @@
-//! Removes the login and the query from each URL in an error message, because HTTP clients quote
-//! the URL in their errors, with any password or API key. `tests/conformance/errors` has the rule.
+//! Removes the login, path and query from each URL in an error message, because HTTP clients quote
+//! the URL in their errors, with any password, API key or webhook token. `tests/conformance/errors`
+//! has the rule.
 
-/// Characters that are kept after a query, because they probably belong to the surrounding text.
+/// Characters that are kept at the end of a URL, because they probably belong to the surrounding
+/// text.
 const CLOSING: [char; 10] = ['.', ',', ':', ';', '\'', '"', ')', ']', '}', '>'];
+/// What follows a scheme. JSON may escape the slashes.
+const SEPARATORS: [&str; 2] = ["://", r":\/\/"];
+/// The schemes of source files in stack traces, whose paths are kept.
+const SOURCE_SCHEMES: [&str; 2] = ["file", "webpack"];
 
-/// Replaces the login and the query of each URL in `text` with `...`.
+/// Replaces the login, the path and the query of each URL in `text` with `...`.
 pub(crate) fn redact_urls(text: &str) -> String {
-    let words = text.split_inclusive(char::is_whitespace);
-    words.map(redact_word).collect()
-}
-
-fn redact_word(word: &str) -> String {
-    let mut parts = word.split("://");
-    let mut redacted = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        redacted += "://";
-        match login_end(part) {
-            Some(end) => redacted.extend(["...", &part[end..]]),
-            None => redacted += part,
-        }
-    }
-    if let Some(start) = query_start(&redacted) {
-        let end = redacted.trim_end().trim_end_matches(CLOSING).len();
-        redacted.replace_range(start..end, "...");
+    let mut redacted = String::new();
+    let mut previous = String::new();
+    for word in text.split_inclusive(char::is_whitespace) {
+        let mut word = without_logins(word);
+        let path = path_start(&word).or_else(|| bare_path_start(&previous, &word));
+        hide_from(path, &mut word);
+        hide_from(query_start(&word), &mut word);
+        redacted += &word;
+        previous = word;
     }
     redacted
 }
 
-/// Returns the position of the `@` that ends the login, given the text after `://`.
-fn login_end(url: &str) -> Option<usize> {
-    let is_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let authority = url.split(['/', '?']).next()?;
-    // A password may contain an unescaped `/` or `?`, so look for the host only after its `@`.
-    let password_end = match authority.split_once(':') {
-        Some((user, rest)) if !is_port(rest) => {
-            url[user.len()..].find('@').map(|at| user.len() + at)
+/// Replaces the rest of the word with `...`, except for its closing punctuation.
+fn hide_from(start: Option<usize>, word: &mut String) {
+    let end = word.trim_end().trim_end_matches(CLOSING).len();
+    if let Some(start) = start.filter(|&start| start < end) {
+        word.replace_range(start..end, "...");
+    }
+}
+
+/// Returns the scheme of each URL in the word, and the position after its `://`.
+fn urls(word: &str) -> impl Iterator<Item = (&str, usize)> {
+    word.match_indices(':').filter_map(|(colon, _)| {
+        let (before, rest) = word.split_at(colon);
+        let separator = SEPARATORS.iter().find(|text| rest.starts_with(*text))?;
+        let mut parts = before.rsplit(|letter: char| !letter.is_ascii_alphanumeric());
+        Some((parts.next()?, colon + separator.len()))
+    })
+}
+
+/// Returns the text before the first `/` or `?`.
+fn authority(url: &str) -> &str {
+    url.split(['/', '?']).next().unwrap_or_default()
+}
+
+fn without_logins(word: &str) -> String {
+    let mut redacted = String::new();
+    let mut copied = 0;
+    for (_, start) in urls(word) {
+        if let Some(at) = authority(&word[start..]).rfind('@') {
+            redacted.extend([&word[copied..start], "..."]);
+            copied = start + at;
         }
-        _ => None,
-    };
-    let start = password_end.unwrap_or_default();
-    let up_to_path = url[start..].split(['/', '?']).next()?;
-    Some(start + up_to_path.rfind('@')?)
+    }
+    redacted + &word[copied..]
+}
+
+/// Returns the position after the first slash of the first path. If a colon isn't followed by a
+/// port, the `/` or `?` may be inside a password, so the position of the host is returned instead.
+fn path_start(word: &str) -> Option<usize> {
+    urls(word).find_map(|(scheme, start)| {
+        let host = authority(&word[start..]);
+        let rest = &word[start + host.len()..];
+        let host = host.strip_suffix('\\').unwrap_or(host);
+        let is_source = |source: &&str| scheme.eq_ignore_ascii_case(source);
+        // In a list such as `https://one.example,https://two.example`, the slash starts no path.
+        let is_listed = host.ends_with(':') && (rest.starts_with("//") || rest.starts_with(r"/\/"));
+        if rest.is_empty() || is_listed || SOURCE_SCHEMES.iter().any(is_source) {
+            return None;
+        }
+        let is_port =
+            |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        match host.split_once(':') {
+            Some((name, port)) if !name.contains('[') && !is_port(port) => Some(start),
+            _ => rest.starts_with('/').then(|| word.len() - rest.len() + 1),
+        }
+    })
+}
+
+/// Like [`path_start`], for a word without a scheme that the previous word calls a URL.
+fn bare_path_start(previous: &str, word: &str) -> Option<usize> {
+    let label = previous.to_ascii_lowercase();
+    let has_colon = ["url: ", "url\": ", "url': "]
+        .iter()
+        .any(|end| label.ends_with(end));
+    let is_quoted = label.ends_with("url ") && word.starts_with(['\'', '"']);
+    let end = authority(word).len();
+    let has_path = word[end..].starts_with('/') && urls(word).next().is_none();
+    ((has_colon || is_quoted) && has_path).then_some(end + 1)
 }
 
 /// Returns the position after the first `?`, `&` or `#` that introduces a parameter.

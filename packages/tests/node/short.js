@@ -62,7 +62,7 @@ function handlerFor(inbox, name, url, { db, run, nest, commit = (tx) => run(tx, 
     const late = () => write(tx, 'late');
     const acts = {
       fails: fail,
-      'quotes a url': () => Promise.reject(new Error('401 for https://shop:hunter2@tax.example/rates?key=hunter2')),
+      'quotes a url': () => Promise.reject(new Error('401 for https://shop:hunter2@tax.example/hunter2?key=hunter2')),
       exits: () => process.exit(1),
       'fails in a query': () => sql('SELECT * FROM missing'),
       'is poison': () => Promise.reject(new Permanent('there is no such currency')),

@@ -138,7 +138,7 @@ class Handler:
         raise ValueError("the card was declined")
 
     async def quotes_a_url(self):
-        raise OSError("401 for https://shop:hunter2@tax.example/rates?key=hunter2")
+        raise OSError("401 for https://shop:hunter2@tax.example/hunter2?key=hunter2")
 
     async def fails_in_a_query(self):
         await self.sql("SELECT * FROM missing")

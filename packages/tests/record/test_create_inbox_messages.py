@@ -62,12 +62,12 @@ class Messages(SideBySide):
         self.assertCountEqual(function.sql(rows).fetchall(), expected)
 
     @for_each
-    def test_no_log_has_the_login_or_query_of_a_url(self, function):
+    def test_no_log_has_the_login_path_or_query_of_a_url(self, function):
         failing = message("quotes a url")
         self.assert_back(function, [failing], [failing], options={"failureLog": True})
         (stored,) = function.sql("SELECT error FROM lambda_inbox.inbox_failure").fetchone()
         for reason in stored, function.report(failing)["reason"]:
-            self.assertIn("401 for https://...@tax.example/rates?...", reason)
+            self.assertIn("401 for https://...@tax.example/...", reason)
         self.assertNotIn("hunter2", function.logged())
 
     @for_each

@@ -13,11 +13,27 @@ const AUTHORITY_FIX =
 /** No such schema, table, function or column; no right. */
 const SQLSTATES = ['3F000', '42P01', '42883', '42703', '42501'];
 
-/** Matches after `://`. A password may contain an unescaped `/` or `?`, so a colon without a port extends the login to the next `@`. */
-const URL_LOGIN = /^(?:[^\s/?:]*:(?!\d+[/?])[^\s@]*(?=@))?[^\s/?]*@/;
+/** What follows a scheme. JSON may escape the slashes. */
+const SLASHES = String.raw`:(?://|\\/\\/)`;
 
-/** From the first parameter to the end of the word, without closing punctuation. */
-const URL_QUERY = /([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z\d]))\S*[^\s.,:;'")\]}>]/g;
+/** The start of a URL, unless it names a source file in a stack trace. */
+const REMOTE = String.raw`(?<!\bfile|\bwebpack)${SLASHES}`;
+
+/** It ends at the path or query, or at the next URL of a list. */
+const AUTHORITY = String.raw`(?:(?!${SLASHES})[^\s/?])*`;
+
+/** The rest of the word, without closing punctuation. */
+const REST = String.raw`\S*[^\s.,:;'")\]}>]`;
+
+/** If a colon isn't followed by a port, the next `/` or `?` may be inside a password, so the host is hidden too. */
+const BEFORE_DOUBTFUL_HOST = String.raw`${REMOTE}(?=[^\s/?:[]*(?!${SLASHES}):(?!\d+\\?[/?])${AUTHORITY}[/?])`;
+
+/** requests and urllib3 quote a path without its host, after `url: `. */
+const BEFORE_BARE_PATH = String.raw`url(?:['"]?: | (?=['"]))(?!\S*${SLASHES})${AUTHORITY}/`;
+
+const URL_LOGIN = new RegExp(String.raw`(${SLASHES})[^\s/?]*@`, 'g');
+const URL_PATH = new RegExp(`(${BEFORE_DOUBTFUL_HOST}|${REMOTE}${AUTHORITY}/|${BEFORE_BARE_PATH})${REST}`, 'gi');
+const URL_QUERY = new RegExp(String.raw`([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z\d]))${REST}`, 'g');
 
 /** A claim throws it, so that the transaction of a duplicate is rolled back. */
 class Duplicate extends Error {}
@@ -172,13 +188,12 @@ function withoutValue(error, text) {
 }
 
 /**
- * Replaces the login and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password or API
- * key. tests/conformance/errors has the rule.
+ * Replaces the login, the path and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password,
+ * API key or webhook token. tests/conformance/errors has the rule.
  * @type {(text: string) => string}
  */
 function redactUrls(text) {
-  const [start, ...urls] = text.split('://');
-  return [start, ...urls.map((url) => url.replace(URL_LOGIN, '...@'))].join('://').replace(URL_QUERY, '$1...');
+  return text.replace(URL_LOGIN, '$1...@').replace(URL_PATH, '$1...').replace(URL_QUERY, '$1...');
 }
 
 /**

@@ -16,11 +16,22 @@ QUOTES_INPUT = re.compile(
     r"|time data(?= ['\"])) .*"
 )
 
-# Matches after `://`. A password may contain an unescaped `/` or `?`, so a colon without a port extends the login to the next `@`.
-URL_LOGIN = r"^(?:[^\s/?:]*:(?![0-9]+[/?])[^\s@]*(?=@))?[^\s/?]*@"
+# What follows a scheme. JSON may escape the slashes.
+SLASHES = r":(?://|\\/\\/)"
+# The start of a URL, unless it names a source file in a stack trace.
+REMOTE = rf"(?<!\bfile)(?<!\bwebpack){SLASHES}"
+# It ends at the path or query, or at the next URL of a list.
+AUTHORITY = rf"(?:(?!{SLASHES})[^\s/?])*"
+# The rest of the word, without closing punctuation.
+REST = r"""\S*[^\s.,:;'")\]}>]"""
+# If a colon isn't followed by a port, the next `/` or `?` may be inside a password, so the host is hidden too.
+BEFORE_DOUBTFUL_HOST = rf"{REMOTE}(?=[^\s/?:\[]*(?!{SLASHES}):(?![0-9]+\\?[/?]){AUTHORITY}[/?])"
+# requests and urllib3 quote a path without its host, after `url: `.
+BEFORE_BARE_PATH = rf"""url(?:['"]?: | (?=['"]))(?!\S*{SLASHES}){AUTHORITY}/"""
 
-# From the first parameter to the end of the word, without closing punctuation.
-URL_QUERY = r"""([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z0-9]))\S*[^\s.,:;'")\]}>]"""
+URL_LOGIN = rf"({SLASHES})[^\s/?]*@"
+URL_PATH = rf"(?i)({BEFORE_DOUBTFUL_HOST}|{REMOTE}{AUTHORITY}/|{BEFORE_BARE_PATH}){REST}"
+URL_QUERY = rf"([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z0-9])){REST}"
 
 
 class BoundaryViolation(Exception):
@@ -135,10 +146,10 @@ def first_line(error: BaseException) -> str:
 
 
 def redact_urls(text: str) -> str:
-    """Replaces the login and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any password or
-    API key. tests/conformance/errors has the rule."""
-    start, *urls = text.split("://")
-    return re.sub(URL_QUERY, r"\1...", "://".join([start, *(re.sub(URL_LOGIN, "...@", url) for url in urls)]))
+    """Replaces the login, the path and the query of each URL with `...`, because HTTP clients quote the URL in their errors, with any
+    password, API key or webhook token. tests/conformance/errors has the rule."""
+    without_logins = re.sub(URL_LOGIN, r"\1...@", text)
+    return re.sub(URL_QUERY, r"\1...", re.sub(URL_PATH, r"\1...", without_logins))
 
 
 def printable(id: object) -> str:
