@@ -51,34 +51,17 @@ pub enum S3TestEvents {
 /// The receiving inbox skips an id that it already knows, so a handler that runs again after a
 /// database restore must publish with the same ids. Below, *the handled message* is the incoming
 /// message that the handler is processing.
+///
+/// You can change this setting without draining the queue. However, if a message committed before
+/// the change and runs again after it, **the receiver processes its publications twice**. This only
+/// happens after a restore or `inboxctl forget`. If you restore a backup from before the change,
+/// process the older messages with the old setting first, and then the newer ones with the new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutboxIds {
-    /// The id is derived from the consumer, its queue, the handled message's key, the destination
-    /// and a publish counter. It contains a recent timestamp, so a receiver with the time-ordered
-    /// layout accepts it. To stay recent, the timestamp advances every ten days, which changes the
-    /// id. The initial timestamp depends on the handled message's key:
-    ///
-    /// - For a MessageId on a standard queue, it is the hour in which the message was first sent,
-    ///   even after `inboxctl redrive`.
-    /// - For an `inbox-id` from another outbox, it is the timestamp in that id. If the `inbox-id`
-    ///   is a lasting id, the published id never changes.
-    /// - For any other key, it is Monday, 00:00 UTC, of the week in which the message was sent. A
-    ///   resent message therefore produces the same ids if it is resent in the same week, and runs
-    ///   within ten days of that Monday.
-    ///
-    /// If producers reuse keys for new events, keep keys for at least a week. Otherwise a new event
-    /// can publish with old ids, and the receiver skips it.
-    ///
-    /// This is the default, so that upgrading does not change any ids.
-    #[default]
-    Dated,
     /// The id is derived from a per-database salt, the consumer, the handled message's key and
     /// body, the destination and a publish counter. It never changes over time, does not depend on
-    /// the queue, and is the same in Node, Python and SQL. Choose this for a new consumer.
-    ///
-    /// A receiver with the time-ordered layout rejects these ids, so publish messages for such a
-    /// receiver with a [`fresh_id`](crate::outbox::Outgoing::fresh_id).
+    /// the queue, and is the same in Node, Python and SQL.
     ///
     /// The id begins with `ffff`, and ignores the fields that may differ. It also ignores the
     /// published body, so if a second run publishes a different one, the receiver reports a
@@ -88,20 +71,29 @@ pub enum OutboxIds {
     /// from Rust or a bulk handler, which skip that publication's number whereas other handlers
     /// reuse it. Outside of a handler, a message gets a random id, as it does from the SQL function
     /// `publish` anywhere but in a Node or Python handler for a single message.
-    ///
-    /// To switch a consumer that has already published messages, you do not need to drain its
-    /// queue, but do this first:
-    ///
-    /// 1. Publish with fresh ids to any time-ordered receiver. Also check further downstream,
-    ///    because a Rust consumer with dated ids takes their timestamps from yours.
-    /// 2. In bulk handlers, give every publication a
-    ///    [`caused_by`](crate::outbox::Outgoing::caused_by).
-    ///
-    /// If a message committed before the switch and runs again after it, **the receiver processes
-    /// its publications twice**. This only happens after a restore or `inboxctl forget`. If you
-    /// restore a backup from before the switch, process the older messages with `Dated` first, and
-    /// then the newer ones with `Lasting`.
+    #[default]
     Lasting,
+    /// For a consumer that publishes to a receiver with the time-ordered layout, which rejects
+    /// lasting ids. Every consumer upstream of this one must also use dated or
+    /// [fresh](crate::outbox::Outgoing::fresh_id) ids, because the timestamp is passed along.
+    ///
+    /// The id is derived from the consumer, its queue, the handled message's key, the destination
+    /// and a publish counter, and contains a recent timestamp. To stay recent, the timestamp
+    /// advances every ten days, which changes the id, so **after a restore, the receiver may
+    /// process a message twice**. The initial timestamp depends on the handled message's key:
+    ///
+    /// - For a MessageId on a standard queue, it is the hour in which the message was first sent,
+    ///   even after `inboxctl redrive`.
+    /// - For an `inbox-id` from another outbox, it is the timestamp in that id. If the `inbox-id`
+    ///   is a lasting id, the published id never changes, and a time-ordered receiver rejects it.
+    /// - For any other key, it is Monday, 00:00 UTC, of the week in which the message was sent. A
+    ///   resent message therefore produces the same ids if it is resent in the same week, and runs
+    ///   within ten days of that Monday.
+    ///
+    /// A message that you process directly from the dead-letter queue has another queue, so it
+    /// produces other ids. If producers reuse keys for new events, keep keys for at least a week.
+    /// Otherwise a new event can publish with old ids, and the receiver skips it.
+    Dated,
 }
 
 /// The application's callback, which is called once with each record's verdict.

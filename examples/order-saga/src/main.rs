@@ -27,7 +27,7 @@ mod order;
 mod payment;
 mod stock;
 
-use lambda_inbox::{Inbox, OutboxIds};
+use lambda_inbox::Inbox;
 use std::env::var;
 
 /// The ARN of each service's queue.
@@ -46,9 +46,7 @@ async fn main() -> Result<(), lambda_runtime::Error> {
     };
     let step = var("STEP")?;
     // The consumer name is part of every key, so it must never change.
-    let inbox = Inbox::builder_from_env(format!("saga-{step}"))?
-        .outbox_ids(OutboxIds::Lasting)
-        .build()?;
+    let inbox = Inbox::builder_from_env(format!("saga-{step}"))?.build()?;
     let service = match step.as_str() {
         "order" => inbox.handler(order::Orders(queues)),
         "payment" => inbox.handler(payment::Payments(queues)),

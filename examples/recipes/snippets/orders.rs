@@ -4,7 +4,7 @@ use lambda_inbox::envelope::Envelope;
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};
-use lambda_inbox::{BuildError, HandlerError, InboxBuilder, InboxService, Message, OutboxIds};
+use lambda_inbox::{BuildError, HandlerError, InboxBuilder, InboxService, Message};
 use serde_json::json;
 
 const PAYMENTS_QUEUE: &str = "arn:aws:sqs:us-east-1:123456789012:payments";
@@ -37,7 +37,6 @@ fn service(builder: InboxBuilder) -> Result<InboxService, BuildError> {
     let inbox = builder
         .unwrap([Envelope::Sns])
         .key(JsonPointer::new("/order/id"))
-        .outbox_ids(OutboxIds::Lasting)
         .build()?;
     Ok(inbox.handler(save))
 }

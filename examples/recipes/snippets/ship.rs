@@ -1,4 +1,4 @@
-// Tells the next service through the outbox. Give a new consumer `.outbox_ids(OutboxIds::Lasting)` in its builder.
+// Tells the next service through the outbox.
 
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};

@@ -48,11 +48,9 @@ pub(crate) async fn run(
             ("second functions", "ORM"),
         ] {
             let mut variables = program::of_consumer(&world, service, writer);
-            variables.retain(|it| it.0 != "LAMBDA_INBOX_ONE_FLUSH");
-            variables.extend([
-                (more, "on".into()),
-                ("LAMBDA_INBOX_OUTBOX_IDS", "lasting".into()),
-            ]);
+            let options = ["LAMBDA_INBOX_ONE_FLUSH", "LAMBDA_INBOX_OUTBOX_IDS"];
+            variables.retain(|(name, _)| !options.contains(name));
+            variables.push((more, "on".into()));
             let function = Function::start(&world, &world.consumer(), variables).await?;
             tasks.spawn(consume(world.clone(), service, function));
         }

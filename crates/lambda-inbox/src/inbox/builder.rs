@@ -101,7 +101,7 @@ impl InboxBuilder {
         ///    to the owner of the other tables, because the owner would inherit `rds_iam` and could
         ///    no longer log in with a password.
         /// 3. If the messages come from an outbox, have the sender use `OutboxIds::Dated` or
-        ///    `Outgoing::fresh_id`, because `OutboxIds::Lasting` ids contain no send time.
+        ///    `Outgoing::fresh_id`, because the default ids contain no send time.
         /// 4. Drain the queue and its dead-letter queue (DLQ), and then switch the consumer. **The
         ///    consumer no longer finds its old keys**, so a redelivered message would be processed
         ///    again.
@@ -195,9 +195,9 @@ impl InboxBuilder {
         /// `true`, the record is parked, and its group continues without it.
         overtake(overtake: bool) => overtake;
         /// Sets how the ids of [published](crate::outbox::publish) messages are generated. Defaults
-        /// to [`OutboxIds::Dated`], but use [`OutboxIds::Lasting`] for a new consumer. If you
-        /// change this setting, a handler that runs again after a database restore publishes its
-        /// messages with different ids, so the receiver processes them twice.
+        /// to [`OutboxIds::Lasting`]. If you change this setting, a handler that runs again after a
+        /// database restore publishes its messages with different ids, so the receiver processes
+        /// them twice.
         outbox_ids(ids: OutboxIds) => outbox_ids;
         /// Sets whether [published](crate::outbox::publish) messages are sent before the function
         /// responds, which takes at most 2.3 s. Otherwise, or if sending fails, they wait for the

@@ -22,7 +22,7 @@ const MISMATCH_POLICIES: &[(&str, MismatchPolicy)] = &[
     ("skip", MismatchPolicy::Skip),
 ];
 const OUTBOX_ID_MODES: &[(&str, OutboxIds)] =
-    &[("dated", OutboxIds::Dated), ("lasting", OutboxIds::Lasting)];
+    &[("lasting", OutboxIds::Lasting), ("dated", OutboxIds::Dated)];
 
 impl Inbox {
     /// Creates an inbox for `consumer` from environment variables, without connecting yet. Only the
@@ -204,7 +204,7 @@ mod tests {
             (TIME_LIMIT_S, "90"),
             (RETRY_PAUSE_MAX_S, "7200"),
             (SEND_OUTBOX, "on"),
-            (OUTBOX_IDS, "Lasting"),
+            (OUTBOX_IDS, "Dated"),
             (OUTAGE_POLICY, "report-each"),
             (MISMATCH_POLICY, "Skip"),
             (FAILURE_LOG, "ON\r\n"),
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(settings.timing.limit, Duration::from_secs(90));
         assert_eq!(settings.outage_policy, OutagePolicy::ReportEach);
         assert_eq!(settings.mismatch_policy, MismatchPolicy::Skip);
-        assert_eq!(settings.outbox_ids, OutboxIds::Lasting);
+        assert_eq!(settings.outbox_ids, OutboxIds::Dated);
         assert!(settings.failure_log && settings.one_flush);
         assert_eq!(settings.table.layout, Layout::TimeOrdered);
         let profile = settings.table.profile;

@@ -31,9 +31,8 @@
 //! }
 //! ```
 //!
-//! Use [`OutboxIds::Lasting`](crate::OutboxIds::Lasting) for a new consumer. The receiver then also
-//! detects messages that a handler publishes again after a database restore, no matter how much
-//! time has passed.
+//! A handler that runs again after a database restore publishes with [the same
+//! ids](crate::OutboxIds), so the receiver skips those messages too.
 //!
 //! **Nothing is sent until you set up a relay.** In a generated project, list the destinations in
 //! the deployment, and the prune function then runs the relay every minute (see "Who sends?" in

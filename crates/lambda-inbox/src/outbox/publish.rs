@@ -32,10 +32,10 @@ use uuid::Uuid;
 ///
 /// # Message ids
 /// If a handler runs again because its database was restored or the incoming message's key was
-/// deleted, the outgoing message gets the same id as before. By default, the id is stable only for
-/// a limited time. [`OutboxIds`](crate::OutboxIds) describes that limit and how the id is derived.
-/// The id depends on a counter of the messages that the handler has published to the same
-/// destination, including any that a nested transaction has rolled back.
+/// deleted, the outgoing message gets the same id as before. [`OutboxIds`](crate::OutboxIds)
+/// describes how the id is derived, and when it changes. It depends on a counter of the messages
+/// that the handler has published to the same destination, including any that a nested transaction
+/// has rolled back.
 ///
 /// The id is random if you publish outside of a handler, on another connection, with
 /// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. However, with

@@ -22,7 +22,8 @@ const CONCURRENT_FETCHES_MAX: usize = 8;
 /// time-ordered layout would not detect the duplicates.
 const MISSING_SEND_TIME_REASON: &str = "the attribute inbox-id contains no send time, which the \
      time-ordered layout needs: use the keyed layout, or have the sender publish with a fresh id \
-     (see docs/guide/outbox.md#a-time-ordered-receiver)";
+     or, in Rust, set LAMBDA_INBOX_OUTBOX_IDS=dated (see \
+     docs/guide/rust.md#options-for-high-volumes)";
 
 /// Sets each record's `entry`, which contains its key, or its `rejection` if no key can be
 /// assigned.

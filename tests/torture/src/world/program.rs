@@ -72,6 +72,13 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
     all.extend(plain.map(|(name, value)| (name, value.to_owned())));
     all.extend(world.pooler.get().into_iter().flat_map(|it| it.variables()));
     all.extend(service.next().map(|next| ("NEXT_QUEUE", arn(next.name))));
+    // A time-ordered receiver rejects lasting ids.
+    if service
+        .next()
+        .is_some_and(|next| next.layout == "time-ordered")
+    {
+        all.push(("LAMBDA_INBOX_OUTBOX_IDS", "dated".into()));
+    }
     all.extend((world.plant == Some(Plant::Leak)).then(|| ("LEAK", "on".into())));
     all
 }

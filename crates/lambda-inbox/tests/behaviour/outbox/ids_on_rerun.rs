@@ -3,7 +3,7 @@
 use crate::support::{MINUTE, World, many};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};
-use lambda_inbox::{BulkError, HandlerError, Message};
+use lambda_inbox::{BulkError, HandlerError, Message, OutboxIds};
 use lambda_inbox_testkit::event::{Record, event};
 use std::collections::BTreeMap;
 
@@ -46,8 +46,15 @@ async fn run(world: &World, sql: &'static str) {
 
 #[tokio::test]
 async fn after_a_restore_or_a_forgotten_key_the_ids_are_the_same() {
+    for ids in [OutboxIds::Lasting, OutboxIds::Dated] {
+        rerun_single_messages(ids).await;
+    }
+}
+
+async fn rerun_single_messages(ids: OutboxIds) {
     let world = World::new().await;
-    let service = world.inbox().build().unwrap().text_handler(ship);
+    let inbox = world.inbox().outbox_ids(ids);
+    let service = inbox.build().unwrap().text_handler(ship);
     let event = many(["7", "8"]);
     let orders = || event.clone();
     assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
@@ -138,6 +145,12 @@ async fn a_skipped_message_stays_skipped_if_only_its_traceparent_differs() {
 
 #[tokio::test]
 async fn a_handler_for_many_messages_says_which_one_is_the_cause() {
+    for ids in [OutboxIds::Lasting, OutboxIds::Dated] {
+        rerun_in_other_batches(ids).await;
+    }
+}
+
+async fn rerun_in_other_batches(ids: OutboxIds) {
     async fn ship_all(
         orders: &[Message<u32>],
         connection: &mut PgConnection,
@@ -149,7 +162,8 @@ async fn a_handler_for_many_messages_says_which_one_is_the_cause() {
         Ok(())
     }
     let world = World::new().await;
-    let service = world.inbox().build().unwrap().bulk_handler(ship_all);
+    let inbox = world.inbox().outbox_ids(ids);
+    let service = inbox.build().unwrap().bulk_handler(ship_all);
     let sent_at = std::time::SystemTime::now();
     let deliver = async |ids: &[&str]| {
         let records = ids.iter().map(|id| {
@@ -170,7 +184,9 @@ async fn a_handler_for_many_messages_says_which_one_is_the_cause() {
 #[tokio::test]
 async fn if_the_second_run_says_something_else_both_are_kept_under_one_identity() {
     let world = World::new().await;
-    let service = world.inbox().build().unwrap().text_handler(ship);
+    // Only a dated id stays the same if the incoming body changes.
+    let inbox = world.inbox().outbox_ids(OutboxIds::Dated);
+    let service = inbox.build().unwrap().text_handler(ship);
     let sent_at = std::time::SystemTime::now();
     for body in ["wrong", "right"] {
         let record = Record::new(body).message_id("7").sent_at(sent_at);

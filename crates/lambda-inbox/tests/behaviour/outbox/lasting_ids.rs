@@ -1,7 +1,7 @@
 //! A shop publishes an invoice for each order, and the next service books it. No restore, resend or upgrade may lose one.
 
 use crate::support::{MINUTE, World, ask, bytea, claim_message, store_id};
-use lambda_inbox::OutboxIds::{self, Dated, Lasting};
+use lambda_inbox::OutboxIds::Dated;
 use lambda_inbox::Outcome::{self, Duplicate, Failed, Mismatch, Poison, Processed};
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::outbox::{self, Outgoing};
@@ -34,9 +34,13 @@ async fn invoice(
     Ok(())
 }
 
-fn shop(world: &World, rule: OutboxIds) -> InboxBuilder {
-    let inbox = world.inbox().key(JsonPointer::new("/id").scope("shop"));
-    inbox.may_differ(["/at"]).outbox_ids(rule)
+/// A consumer with a key from the body and no other option.
+fn plain_shop(world: &World) -> InboxBuilder {
+    world.inbox().key(JsonPointer::new("/id").scope("shop"))
+}
+
+fn shop(world: &World) -> InboxBuilder {
+    plain_shop(world).may_differ(["/at"])
 }
 
 fn order(amount: u32) -> Record {
@@ -110,17 +114,21 @@ async fn a_resend_after_a_restore_is_booked_once_on_any_day_and_by_any_queue() {
     let (world, next) = tokio::join!(World::new(), World::new());
     // A Monday lies between any two times that are a week apart.
     let last_week = SystemTime::now() - 7 * DAY;
-    for (amount, rule, outcome) in [(1, Dated, Processed), (2, Lasting, Duplicate)] {
+    for (amount, is_dated, outcome) in [(1, false, Duplicate), (2, true, Processed)] {
+        let inbox = || match is_dated {
+            true => plain_shop(&world).outbox_ids(Dated),
+            false => plain_shop(&world),
+        };
         run(&world, RESTORE).await;
-        let first = sell(&world, shop(&world, rule), order(amount).sent_at(last_week)).await;
+        let first = sell(&world, inbox(), order(amount).sent_at(last_week)).await;
         assert_eq!(book(&next, first).await, Processed);
         for resend in [
             order(amount),
             order(amount).sent_at(last_week).queue("replay"),
         ] {
             run(&world, RESTORE).await;
-            let again = sell(&world, shop(&world, rule), resend).await;
-            assert_eq!(book(&next, again).await, outcome, "{rule:?}");
+            let again = sell(&world, inbox(), resend).await;
+            assert_eq!(book(&next, again).await, outcome, "dated: {is_dated}");
         }
     }
     let untrue = "SELECT count(*) FROM lambda_inbox.inbox WHERE message_id LIKE 'ffff%' \
@@ -143,7 +151,7 @@ async fn a_field_that_may_differ_keeps_the_id_and_another_invoice_is_a_mismatch(
     ] {
         run(&world, "DELETE FROM lambda_inbox.inbox").await;
         let order = Record::new(json!({ "id": 7, "echo": true, "at": at }).to_string());
-        let invoice = sell(&world, shop(&world, Lasting).one_flush(one_flush), order).await;
+        let invoice = sell(&world, shop(&world).one_flush(one_flush), order).await;
         let report = receive(&next, Layout::Keyed, &invoice).await;
         assert_eq!(report.outcome, outcome);
         let warns = report.reason.is_some_and(|it| it.contains("do not resend"));
@@ -155,7 +163,7 @@ async fn a_field_that_may_differ_keeps_the_id_and_another_invoice_is_a_mismatch(
 async fn the_on_call_query_finds_the_invoice_whose_rerun_got_another_id() {
     let (world, next) = tokio::join!(World::new(), World::new());
     let sells = async |body: Value| {
-        let invoice = sell(&world, shop(&world, Lasting), Record::new(body.to_string())).await;
+        let invoice = sell(&world, shop(&world), Record::new(body.to_string())).await;
         (id_of(&invoice), book(&next, invoice).await)
     };
     // The prune has deleted this one's row from the outbox before the backup.
@@ -212,7 +220,7 @@ async fn a_key_that_is_used_again_after_its_prune_is_booked_again() {
         .unwrap();
     // The invoices are equal, so no receiver could tell them apart by their bodies.
     for (amount, outcome) in [(10, Processed), (11, Processed), (11, Duplicate)] {
-        let invoice = sell(&world, shop(&world, Lasting), order(amount)).await;
+        let invoice = sell(&world, shop(&world), order(amount)).await;
         assert_eq!(book(&next, invoice).await, outcome);
         run(
             &world,
@@ -235,11 +243,7 @@ async fn a_backup_from_before_the_upgrade_keeps_the_ids_and_a_clone_gets_its_own
     let (next, stranger) = tokio::join!(World::new(), World::new());
     let sells = async |world: &World, amount| {
         run(world, RESTORE).await;
-        book(
-            &next,
-            sell(world, shop(world, Lasting), order(amount)).await,
-        )
-        .await
+        book(&next, sell(world, shop(world), order(amount)).await).await
     };
     assert_eq!(sells(&world, 10).await, Processed);
     assert_eq!(sells(&copy, 10).await, Duplicate, "as a restore");
@@ -262,13 +266,13 @@ async fn a_backup_from_before_the_upgrade_keeps_the_ids_and_a_clone_gets_its_own
 }
 
 #[tokio::test]
-async fn an_upgrade_keeps_the_ids_until_the_consumer_chooses_lasting_ones() {
+async fn dated_ids_are_those_of_earlier_releases_and_a_change_to_the_default_changes_them() {
     let (world, next) = (World::on(of_version_10().await).await, World::new().await);
     let order = order(10);
-    let by_default = || world.inbox().key(JsonPointer::new("/id").scope("shop"));
-    let first = sell(&world, by_default(), order.clone()).await;
+    let dated = || plain_shop(&world).outbox_ids(Dated);
+    let first = sell(&world, dated(), order.clone()).await;
     // The rule of release 0.1.2, without its time, which the tests of `dated.rs` hold.
-    let service = by_default().build().unwrap().handler(
+    let service = dated().build().unwrap().handler(
         async |order: &Message<Value>, connection: &mut PgConnection| {
             let queue = order.record().event_source_arn.clone().unwrap();
             let name = Uuid::new_v5(&order.idempotency_key().parse()?, queue.as_bytes());
@@ -294,23 +298,23 @@ async fn an_upgrade_keeps_the_ids_until_the_consumer_chooses_lasting_ones() {
 
     run(&world, RESTORE).await;
     assert_eq!(
-        book(&next, sell(&world, by_default(), order.clone()).await).await,
+        book(&next, sell(&world, dated(), order.clone()).await).await,
         Duplicate
     );
-    // The guide warns of this.
+    // The documentation of `OutboxIds` warns of this.
     run(&world, RESTORE).await;
     assert_eq!(
-        book(&next, sell(&world, shop(&world, Lasting), order).await).await,
+        book(&next, sell(&world, plain_shop(&world), order).await).await,
         Processed
     );
 }
 
 #[tokio::test]
-async fn a_time_ordered_receiver_refuses_a_lasting_id_and_takes_a_fresh_one() {
+async fn a_time_ordered_receiver_refuses_a_lasting_id_and_takes_a_fresh_or_dated_one() {
     let (world, next) = tokio::join!(World::new(), World::new());
     let (mut admin, schema) = (next.admin().await, Schema::default());
     create_time_ordered(&mut admin, &schema).await.unwrap();
-    let lasting = sell(&world, shop(&world, Lasting), order(10)).await;
+    let lasting = sell(&world, shop(&world), order(10)).await;
     let report = receive(&next, Layout::TimeOrdered, &lasting).await;
     assert_eq!(report.outcome, Poison);
     assert!(report.reason.unwrap().contains("publish with a fresh id"));
@@ -331,12 +335,14 @@ async fn a_time_ordered_receiver_refuses_a_lasting_id_and_takes_a_fresh_one() {
     assert_eq!(next.effects().await, 0);
 
     let fresh = Record::new(r#"{"id":8,"fresh":true}"#);
-    let fresh = sell(&world, shop(&world, Lasting), fresh).await;
+    let fresh = sell(&world, shop(&world), fresh).await;
     let copy = fresh
         .clone()
         .message_id("copy")
         .sent_at(SystemTime::now() - DAY);
-    for (invoice, outcome) in [(fresh, Processed), (copy, Duplicate)] {
+    let dated = Record::new(r#"{"id":9}"#);
+    let dated = sell(&world, shop(&world).outbox_ids(Dated), dated).await;
+    for (invoice, outcome) in [(fresh, Processed), (copy, Duplicate), (dated, Processed)] {
         assert_eq!(
             receive(&next, Layout::TimeOrdered, &invoice).await.outcome,
             outcome
@@ -347,12 +353,14 @@ async fn a_time_ordered_receiver_refuses_a_lasting_id_and_takes_a_fresh_one() {
 #[tokio::test]
 async fn dated_ids_that_follow_from_a_lasting_id_are_the_same_for_each_copy() {
     let world = World::new().await;
-    let invoice = sell(&world, shop(&world, Lasting), order(10)).await;
+    let invoice = sell(&world, shop(&world), order(10)).await;
     let mut ids = Vec::new();
     for days in [0, 12] {
         run(&world, RESTORE).await;
         let copy = invoice.clone().sent_at(SystemTime::now() - days * DAY);
-        ids.push(id_of(&sell(&world, world.inbox(), copy).await));
+        ids.push(id_of(
+            &sell(&world, world.inbox().outbox_ids(Dated), copy).await,
+        ));
     }
     assert_eq!(ids[0], ids[1]);
 }
@@ -389,7 +397,7 @@ async fn each_kind_of_handler_and_sql_give_these_ids() {
     }
     let world = World::new().await;
     run(&world, "UPDATE lambda_inbox.outbox_salt SET salt = 'salt'").await;
-    let inbox = || shop(&world, Lasting).may_differ([""; 0]).build().unwrap();
+    let inbox = || shop(&world).may_differ([""; 0]).build().unwrap();
     for service in [inbox().handler(one), inbox().bulk_handler(many)] {
         let event = event([Record::new(ORDER).to_value()]);
         assert_eq!(world.deliver(&service, MINUTE, event).await, Ok(vec![]));
@@ -419,6 +427,6 @@ async fn each_kind_of_handler_and_sql_give_these_ids() {
     let sent = by_sql(&mut connection, without).await;
     assert_eq!(
         sent[0].0,
-        id_of(&sell(&world, shop(&world, Lasting), order(10)).await)
+        id_of(&sell(&world, shop(&world), order(10)).await)
     );
 }
