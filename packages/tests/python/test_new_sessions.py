@@ -10,11 +10,13 @@ import psycopg2
 import psycopg2.pool
 from psycopg.adapt import Dumper
 from psycopg.sql import SQL
-from psycopg_pool import ConnectionPool
+from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from python.existing import Existing, put, run
 from python.short_clients import Django
 from sqlalchemy import create_engine, text
 from support import record
+
+from lambda_inbox import create_inbox  # isort: skip
 
 SESSION = "INSERT INTO effect VALUES (pg_backend_pid() || ' ' || gen_random_uuid())"
 REGION = "INSERT INTO effect VALUES ('in ' || coalesce(current_setting('shop.region', true), 'none'))"
@@ -114,9 +116,33 @@ class NewSessions(Existing):
         for db in self.clients():
             self.assertEqual(self.sessions_of_two(db, handler), 1)
 
-    def test_a_function_that_borrows_from_psycopgs_pool_keeps_its_session(self):
+    def test_a_function_that_borrows_from_psycopgs_pool_is_refused_and_the_pool_keeps_its_connection(self):
         with ConnectionPool(self.database.url, min_size=1, max_size=1, timeout=5) as pool:
-            self.assertEqual(self.sessions_of_two(pool.getconn, lambda _, tx: run(tx, SESSION) or run(tx, LASTING[0])), 1)
+            function = create_inbox("payments", pool.getconn).handler(lambda _, tx: run(tx, SESSION))
+            for _ in range(2):
+                self.assertRaisesRegex(TypeError, "call create_inbox with the pool itself", self.send, function)
+            self.assertEqual(self.take_rows(), [])
+            self.assertEqual(self.sessions_of_two(pool, lambda _, tx: run(tx, SESSION)), 1)
+
+    def test_a_function_that_borrows_from_psycopgs_asynchronous_pool_is_refused(self):
+        pool = AsyncConnectionPool(self.database.url, min_size=1, max_size=1, timeout=5, open=False)
+
+        async def borrow():
+            await pool.open()
+            return await pool.getconn()
+
+        async def handler(message, tx):
+            await tx.execute(SESSION)
+
+        async def close(message, tx):
+            await pool.close()
+
+        # The pool belongs to the inbox's event loop, so a handler closes it.
+        self.addCleanup(self.handle, partial(psycopg.AsyncConnection.connect, self.database.url), close)
+        function = create_inbox("payments", borrow).handler(handler)
+        for _ in range(2):
+            self.assertRaisesRegex(TypeError, "call create_inbox with the pool itself", self.send, function)
+        self.assertEqual(self.take_rows(), [])
 
     def test_a_function_that_exhausts_psycopg2s_pool_is_told_to_pass_the_pool(self):
         pool = psycopg2.pool.SimpleConnectionPool(1, 1, self.database.url)

@@ -15,6 +15,10 @@ CLIENTS = (
     "create_inbox takes a psycopg, psycopg2 or asyncpg pool, a function that connects with one of them, a SQLAlchemy engine or "
     "sessionmaker, Django's `connection`, or an adapter with the methods `transaction` and `query`"
 )
+BORROWS = (
+    "the function passed to create_inbox takes connections from a pool, but the inbox cannot return those that it closes: call "
+    "create_inbox with the pool itself"
+)
 
 
 def client_of(db: Any, joins: bool = False) -> Client:
@@ -102,15 +106,16 @@ class Connecting(Client):
         except Exception as error:
             if not is_a(error, "psycopg2", "PoolError"):
                 raise
-            raise Unusable(
-                f"the function passed to create_inbox takes connections from a pool ({error}), but the inbox cannot return those that it "
-                "closes: call create_inbox with the pool itself"
-            ) from error
+            raise Unusable(f"{BORROWS} ({error})") from error
         if is_asynchronous(made) != self.is_async:
             if inspect.iscoroutine(made):
                 made.close()
             raise Unusable.by_mode(not self.is_async)
         made = await _value(made)
+        # psycopg's pool marks the connections that it has lent. psycopg2's is only noticed above, when it has none left.
+        if is_connection(made) and (pool := getattr(made, "_pool", None)) is not None:
+            await _value(pool.putconn(made))
+            raise Unusable(BORROWS)
         if is_connection(made) and getattr(made, "closed", False):
             raise Unusable("the function passed to create_inbox returned a closed connection: it must open a new one on each call")
         if any(made is it for it in self._connections):
@@ -124,8 +129,7 @@ class Connecting(Client):
 
     def _link(self, connection: Any) -> Link:
         link = link_of(connection, self._keep)
-        # If the function has borrowed it from psycopg's pool, closing it would take one of the pool's places for good.
-        link.is_unpooled = getattr(connection, "_pool", None) is None
+        link.is_unpooled = True
         return link
 
     def _keep(self, connection: Any, is_usable: bool) -> None:
