@@ -120,6 +120,16 @@ class Connections:
         self.assert_booked(function, *records)
         self.assertFalse(function.has_looked_up())
 
+    @row("silence", only=is_held)
+    def test_connections_that_died_during_a_pause_cost_a_single_fifo_message_no_receive(self, function):
+        self.fill_if_pooled(function)
+        records = batch(2, group="account-7")
+        for alone, fault in zip(records, (function.wire.silence, function.wire.cut)):
+            fault()
+            self.assert_back(function, [alone], [], idle=300)
+        self.assert_booked(function, *records)
+        self.assertFalse(function.has_looked_up())
+
     @row("silence", only=is_plain)
     def test_a_dead_connection_does_not_suppress_the_deployment_check(self, function):
         function.warm_up(pool=1)

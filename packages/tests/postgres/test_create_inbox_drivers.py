@@ -69,9 +69,23 @@ class PlainDrivers(SideBySide):
         function.end_sessions()
         self.assertFalse(looks_up([good[7]]))
         self.assertFalse(looks_up([good[8]], idle=5.1))
-        good.append(message(None, "a", id="in a group"))
-        self.assertTrue(looks_up([good[9]]))
+        good += [message(None, "a", id=f"{place} in a group") for place in ("first", "second")]
+        self.assertTrue(looks_up(good[9:]))
         self.assert_booked(function, *good)
+
+    @for_each
+    def test_a_fifo_message_that_is_alone_in_its_batch_takes_three_round_trips(self, function):
+        wire, new = self.wire(function), [message(None, "account-7", id=f"order-{number}") for number in range(3)]
+        setup = {"url": wire.url, "pool": 1, "options": {"key": "/id"}, "still_clock": True, "idle": 60}
+        for alone in new:
+            wire.trips.clear()
+            self.assert_back(function, [alone], [], **setup)
+        # The pool of asyncpg resets a connection that it gets back.
+        self.assertEqual(len(wire.trips) - (function.client == "asyncpg"), 3, wire.trips)
+
+        self.assert_back(function, [copy := message(None, "account-7", id="order-0")], [], **setup)
+        self.assertEqual(function.report(copy)["outcome"], "duplicate")
+        self.assert_booked(function, *new)
 
     def looks_up_first(self, function, wire, event, **setup):
         """Delivers the event, and returns whether keys were looked up before the first claim."""
@@ -99,6 +113,7 @@ class PlainDrivers(SideBySide):
         for setup in {"form": "bulk"}, {"client": "own"}:
             seen = [self.looks_up_first(function, wire, {"Records": [message(), message()]}, idle=idle, **setup) for idle in (0, 4.9, 5.1)]
             self.assertEqual(seen, [True, False, True], setup)
+            self.assertTrue(self.looks_up_first(function, wire, {"Records": [message(None, "account-7")]}, **setup))
 
     @for_each
     def test_the_first_batch_adds_two_queries_for_its_checks_and_no_look_up(self, like):
