@@ -7,7 +7,7 @@ import { databaseConfig } from 'lambda-inbox/connect';
 import { Pool } from 'pg';
 import { OrderPlaced, orders } from './schema.js';
 
-export const db = drizzle(new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true }));
+export const db = drizzle(new Pool(databaseConfig()));
 const inbox = createInbox('orders', db, {
   unwrap: ['sns'],
   key: '/order/id',

@@ -7,7 +7,7 @@ const { createInbox, Permanent } = require('lambda-inbox');
 const { databaseConfig } = require('lambda-inbox/connect');
 const { Pool } = require('pg');
 
-const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+const pool = new Pool(databaseConfig());
 const inbox = createInbox('payments', pool);
 
 // All that the handler writes through `tx` commits once or not at all.

@@ -8,6 +8,8 @@ export interface DatabaseConfig {
   password?: () => Promise<string>;
   ssl?: false | object;
   max?: number;
+  idleTimeoutMillis?: number;
+  allowExitOnIdle?: boolean;
   Client?: new () => any;
 }
 
@@ -28,10 +30,10 @@ export interface DatabaseConfig {
  *
  * Call it outside the handler, so that the AWS SDK is loaded while the function starts. That sends no request and reads no credentials.
  *
- * By default, node-postgres closes a connection after ten idle seconds, so a quiet function logs in again for most batches. The example
- * keeps it for five minutes. Stay below 350 seconds, after which a NAT gateway drops it. If an idle connection dies, the next batch
- * replaces it within ten seconds. With `exactlyOnce` or a client that runs its own transactions, it can fail one batch instead, so keep the
- * default.
+ * On Lambda, the pool keeps an idle connection for five minutes, so that a quiet function doesn't log in for every batch. To change that,
+ * set `idleTimeoutMillis` after `...databaseConfig()`, and stay below 350 seconds, after which a NAT gateway drops the connection. If an
+ * idle connection dies, the next batch replaces it within ten seconds. With `exactlyOnce` or a client that runs its own transactions, it
+ * can fail one batch instead, which is then retried.
  *
  * On Lambda Managed Instances, a worker thread's invocations share its pool. With `once`, the pool must therefore be larger than
  * `concurrency` times the number of those invocations, which can be 64. A worker that exits is not replaced, so avoid the forms that exit
@@ -42,6 +44,6 @@ export interface DatabaseConfig {
  * import { databaseConfig } from 'lambda-inbox/connect';
  * import { Pool } from 'pg';
  *
- * export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+ * export const pool = new Pool(databaseConfig());
  */
 export function databaseConfig(): DatabaseConfig;

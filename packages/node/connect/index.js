@@ -2,7 +2,6 @@
 
 // `lambda-inbox/connect`: the options of a pool, from the variables that all our functions read.
 //
-// A longer idle timeout belongs in the generated pool, because here it would override the user's own.
 // To start faster, we could trust fewer certificate authorities, which would reject servers that work
 // today, or omit source maps, which saves a tenth of a cold start but removes the source lines from
 // errors. Minifying, and lazy imports in Python, gained almost nothing.
@@ -17,6 +16,12 @@ const { VARIABLES, databaseSettings } = require('../core/connection/variables');
 /** @import { DatabaseSettings } from '../core/connection/variables.js' */
 
 /**
+ * A frozen function cannot close a connection, so pg's idle timeout of ten seconds would only make the next invocation log in again. Five
+ * minutes stay below the 350 seconds after which a NAT gateway drops a connection. The timer must not keep the event loop alive.
+ */
+const IDLE_ON_LAMBDA = { idleTimeoutMillis: 300_000, allowExitOnIdle: true };
+
+/**
  * See index.d.ts.
  * @type {typeof import('./index.js').databaseConfig}
  */
@@ -24,13 +29,15 @@ function databaseConfig() {
   const settings = databaseSettings('pg');
   markAsRead([...VARIABLES, 'CONNECTIONS']);
   const size = variable('CONNECTIONS') && { max: whole(variable('CONNECTIONS'), 'LAMBDA_INBOX_CONNECTIONS', 1) };
-  // Only Lambda sets this variable. If the preparation fails, the first login reports the error.
-  if (process.env.AWS_LAMBDA_INITIALIZATION_TYPE) prepareLogin(settings).catch(() => {});
+  const isOnLambda = Boolean(process.env.AWS_LAMBDA_INITIALIZATION_TYPE);
+  const limits = { ...size, ...(isOnLambda && IDLE_ON_LAMBDA) };
+  // If the preparation fails, the first login reports the error.
+  if (isOnLambda) prepareLogin(settings).catch(() => {});
   const { host, port, database, user, connectionString, secretArn, tlsFor } = settings;
-  if (secretArn) return { ...size, Client: clientThatLogsIn(settings), password: needsPool };
-  if (connectionString) return { ...size, connectionString, ssl: tlsFor(host) };
+  if (secretArn) return { ...limits, Client: clientThatLogsIn(settings), password: needsPool };
+  if (connectionString) return { ...limits, connectionString, ssl: tlsFor(host) };
   // A token is valid for 15 minutes, so each connection gets its own.
-  return { ...size, host, port, database, user, ssl: tlsFor(host), password: async () => String((await loginOf(settings)).password) };
+  return { ...limits, host, port, database, user, ssl: tlsFor(host), password: async () => String((await loginOf(settings)).password) };
 }
 
 /**

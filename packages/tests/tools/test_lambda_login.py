@@ -186,6 +186,17 @@ class Node(GeneratedFunction, unittest.TestCase):
         variables = os.environ | PATHS | {"PATH": f"{MODULES}/.bin:{os.environ['PATH']}"}
         subprocess.run(["npm", "run", "build"], cwd=cls.project, env=variables, capture_output=True, check=True)
 
+    def test_only_on_lambda_each_kind_of_login_overrides_the_idle_timeout(self):
+        program = "new (require('pg').Pool)({ idleTimeoutMillis: 1, ...require('lambda-inbox/connect').databaseConfig() })"
+        server = {"LAMBDA_INBOX_DB_HOST": "127.0.0.1", "LAMBDA_INBOX_DB_NAME": "shop"}
+        secret = server | {"LAMBDA_INBOX_DB_SECRET_ARN": self.arn}
+        iam = server | {"LAMBDA_INBOX_DB_AUTH": "iam", "LAMBDA_INBOX_DB_USER": "app", "LAMBDA_INBOX_DB_CA": self.front.authority}
+        for login in {"DATABASE_URL": self.database.url}, secret, iam:
+            for place, timeout in ({}, 1), ({"AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand"}, 300_000):
+                variables = PATHS | emulator.variables() | {"PATH": os.environ["PATH"]} | login | place
+                printed = subprocess.check_output(["node", "-p", f"{program}.options.idleTimeoutMillis"], env=variables)
+                self.assertEqual(int(printed), timeout, login | place)
+
     def test_the_connection_outlasts_a_pause_and_is_replaced_if_it_died(self):
         self.start()
         self.assert_processes()

@@ -5,7 +5,7 @@ import { z } from 'zod';
 
 const Sale = z.object({ item: z.int(), quantity: z.int() });
 
-export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+export const pool = new Pool(databaseConfig());
 const inbox = createInbox('sales', pool, { schema: Sale });
 
 export const handler = inbox.bulkHandler(async (sales, tx) => {

@@ -33,7 +33,7 @@ export class PaymentsService {
 
 @Module({
   imports: [
-    TypeOrmModule.forRoot({ type: 'postgres', extra: { ...databaseConfig(), idleTimeoutMillis: 300_000 }, autoLoadEntities: true }),
+    TypeOrmModule.forRoot({ type: 'postgres', extra: databaseConfig(), autoLoadEntities: true }),
     TypeOrmModule.forFeature([Account, Payment]),
   ],
   providers: [PaymentsService],

@@ -7,7 +7,7 @@ import { z } from 'zod';
 
 export const Payment = z.object({ id: z.string(), account: z.number() });
 export type Payment = z.infer<typeof Payment>;
-export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+export const pool = new Pool(databaseConfig());
 
 export async function pay(payment: Payment, tx: Pick<ClientBase, 'query'>) {
   await tx.query('INSERT INTO payment (id, account) VALUES ($1, $2)', [payment.id, payment.account]);

@@ -9,7 +9,7 @@ import { z } from 'zod';
 
 const Bonus = z.object({ tenant: z.string(), amount: z.number() });
 
-const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+const pool = new Pool(databaseConfig());
 const prisma = new PrismaClient({ adapter: new PrismaPg(pool) });
 
 export const handler = createInbox('bonus', prisma, { schema: Bonus }).handler(async ({ body }, tx) => {
