@@ -9,11 +9,12 @@
 //!   with the `metrics` 0.24 crate. **Metrics of any other version are silently dropped.**
 //! - With another runtime, [`InboxService`](crate::InboxService) writes only the inbox's metrics,
 //!   for as long as the process has no recorder.
-//! - If you install your own `metrics` 0.24 recorder, it receives the metrics instead. So to disable
-//!   them, start `main` with this line:
+//! - If you install your own `metrics` 0.24 recorder, it receives the metrics instead.
+//!
+//! To disable the metrics, and the alarms that depend on them, start `main` with this line:
 //!
 //! ```
-//! metrics::set_global_recorder(metrics::NoopRecorder)?;
+//! lambda_inbox::emf::disable()?;
 //! # Ok::<(), lambda_inbox::BoxError>(())
 //! ```
 
@@ -135,6 +136,15 @@ impl Emf {
         let values = values.iter().map(|(name, value)| (*name, json!(value)));
         write_line(json!({ FUNCTION_DIMENSION: function }), values.collect());
     }
+}
+
+/// Discards the inbox's metrics, and those that your code records with the `metrics` 0.24 crate.
+/// It needs no dependency on that crate, and does not affect a recorder of another version.
+///
+/// # Errors
+/// [`EmfError`] if the process already has a recorder, so call this at the start of `main`.
+pub fn disable() -> Result<(), EmfError> {
+    metrics::set_global_recorder(metrics::NoopRecorder).map_err(|_| EmfError)
 }
 
 /// Adds the values and their definitions to `line`, which names the function, and writes it.

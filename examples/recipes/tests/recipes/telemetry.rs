@@ -61,7 +61,7 @@ async fn run_if_function() {
 
 async fn run(setup: &str, service: InboxService) -> Result<(), BoxError> {
     if setup.starts_with("disabled") {
-        metrics::set_global_recorder(metrics::NoopRecorder)?;
+        lambda_inbox::emf::disable()?;
     }
     match setup {
         "inbox" | "disabled inbox" => lambda_inbox::run(service).await,
