@@ -2,7 +2,7 @@
 
 // One invocation on DynamoDB: read the keys, run the handler of each new message, and send its writes with its key.
 
-const { crypto } = require('../core/ground/builtin');
+const { randomId } = require('../core/key/random');
 const { clock } = require('../core/ground/clock');
 const { agrees } = require('../core/key/fingerprint');
 const { begin, noteMismatch } = require('../core/batch/invocation');
@@ -141,7 +141,7 @@ class Batch {
       id: this.idOf(message),
       fingerprint: message.fingerprint ?? '',
       delivery: String(message.record.messageId),
-      run: crypto.randomUUID(),
+      run: randomId(),
       ...readerOf(message),
     };
     let answer;

@@ -6,8 +6,8 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from support import ROOT, record
-from support.redis_mailer import ASYNCIO, NODE, PYTHON, WithRedis, ids, key, states
+from support import ROOT, Consumer, record
+from support.redis_mailer import ASYNCIO, NODE, PYTHON, Mailer, WithRedis, ids, key, states
 from support.redis_server import Proxy, Server, start_cluster
 from support.waiting import wait_until
 
@@ -102,6 +102,24 @@ class OnRedis(WithRedis):
             self.assertEqual((first.outcomes(), self.redis.get(key(message))), (["unknown"], "claim:another"))
 
         self.each([(NODE, PYTHON), (PYTHON, NODE)], check)
+
+    def test_node_environments_that_were_restored_from_one_snapshot_do_not_share_a_claim(self):
+        restored = {"NODE_OPTIONS": "--require ./restored-snapshot.js"}
+        Mailer.idle["node"] += [Consumer("node", "", "", program="mailer", variables=restored) for _ in range(2)]
+        first, second = self.start(NODE), self.start(NODE)
+        for mailer in first, second:
+            self.addCleanup(mailer.process.wait)
+            self.addCleanup(mailer.process.kill)
+        # If the second ran its handler, it would not wait for the test.
+        second.go_on()
+        message = record("waits")
+        with ThreadPoolExecutor() as pool:
+            answer = pool.submit(first.deliver, [message])
+            wait_until(first.sent)
+            returned = second.deliver([message])
+            first.go_on()
+        self.assertEqual((returned, second.outcomes(), second.sent()), (ids(message), ["busy"], []))
+        self.assertEqual(answer.result(), [])
 
     def test_a_message_that_has_waited_for_its_turn_runs_only_if_it_still_has_its_claim(self):
         def check(case):

@@ -2,11 +2,11 @@
 
 // Runs the messages of a batch on Redis. Each claims, runs and marks by itself, so a silent node of a cluster holds up only its own keys.
 
-const { randomUUID } = require('../ground/builtin').crypto;
 const { clock } = require('../ground/clock');
 const { agrees } = require('../key/fingerprint');
 const { reason, unlisted } = require('../ground/errors');
 const { causeOfMismatch, idempotencyKey } = require('../key/key');
+const { randomId } = require('../key/random');
 const { RESERVE_MS, receivesOf } = require('../record/messages');
 const { throwIfFailure } = require('../outcome/returned');
 const { hindered } = require('../record/state');
@@ -106,7 +106,7 @@ class RedisBatch {
       if (!message.key) continue;
       const name = nameOf(consumer, message.key);
       if (!byName.has(name)) {
-        byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token: `claim:${randomUUID()}` });
+        byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token: `claim:${randomId()}` });
         this.#claim(byName.get(name));
       }
       this.claimOf.set(message, byName.get(name));
