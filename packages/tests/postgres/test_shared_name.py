@@ -124,6 +124,18 @@ class Checks(SideBySide):
             self.assert_back(ledger, ours, [], **setup)
 
     @for_each
+    def test_a_run_under_sam_local_does_not_make_the_deployed_function_refuse_its_duplicates(self, like):
+        [deployed] = self.deploy(like, "shop-Ledger-a1b2", AWS_SAM_LOCAL="false")
+        local = self.start(like, deployed.database, AWS_LAMBDA_FUNCTION_NAME="Ledger", AWS_SAM_LOCAL="true")
+        tried, first, resent = copy_for("MyQueue", "e-1"), copy_for("ledger", "e-2"), copy_for("ledger", "e-2")
+        self.assert_back(local, [tried], [], options=BY_ID)
+        for delivery in first, resent:
+            self.assert_back(deployed, [delivery], [], options=BY_ID)
+        self.assert_booked(deployed, tried, first)
+        self.assertEqual(deployed.warnings(), [])
+        self.assertEqual(deployed.sql("SELECT function_name FROM lambda_inbox.inbox_reader").fetchall(), [("shop-Ledger-a1b2",)])
+
+    @for_each
     def test_a_function_with_several_databases_checks_each_of_them(self, like):
         ledger, mailer = self.deploy(like, "ledger", "mailer")
         for database in ledger.database, self.new_database():

@@ -88,6 +88,20 @@ async fn the_second_function_warns_once_and_needs_no_grant_for_it() {
 }
 
 #[tokio::test]
+async fn a_run_under_sam_local_is_not_recorded_as_another_function() {
+    let mut bank = Bank::open().await;
+    for (name, is_local, payments) in [("Payments", "true", [1, 2]), ("deployed", "false", [3, 4])]
+    {
+        let function = bank.local("payments").env("AWS_SAM_LOCAL", is_local);
+        assert_eq!(warnings(function, name, payments).await, NONE);
+    }
+    let sql = "SELECT function_name FROM lambda_inbox.inbox_reader";
+    let readers: Vec<(String,)> = bank.rows(sql).await;
+    assert_eq!(readers, [("deployed".to_owned(),)]);
+    assert_booked_once(&mut bank, 1..=4).await;
+}
+
+#[tokio::test]
 async fn it_warns_behind_a_pooler() {
     if is_left_out("pgbouncer") {
         return;

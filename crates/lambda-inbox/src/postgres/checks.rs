@@ -85,7 +85,13 @@ pub(super) async fn run_check_now(database: &Database, batch: &Batch) -> Option<
 }
 
 /// Returns the function and the queue of a batch, or `None` if either has no name, as in a test.
+///
+/// Under `sam local`, both names are made up. If they were recorded, the deployed function would
+/// take the local run for another function, and refuse its own duplicates.
 pub(super) fn reader(batch: &Batch) -> Option<Reader<'_>> {
+    if std::env::var_os("AWS_SAM_LOCAL").is_some_and(|value| value == "true") {
+        return None;
+    }
     let stream = batch.records.first()?.raw.stream();
     // A self-managed Kafka cluster has no ARN.
     let queue = batch

@@ -124,9 +124,13 @@ const mayShareKey = ({ item, key, isIgnored }) => Boolean(key && key.source !== 
 
 /**
  * The consumer, the function and the queue as SQL arguments, or undefined if one of them has no name, as in a test.
+ *
+ * Under `sam local`, the names of the function and the queue are made up. If they were recorded, the deployed function would take the
+ * local run for another function, and refuse its own duplicates.
  * @type {(invocation: PostgresInvocation, message?: Message) => string | undefined}
  */
 function readerSql({ consumer }, message) {
+  if (process.env.AWS_SAM_LOCAL === 'true') return undefined;
   // A self-managed Kafka has no ARN.
   const names = [consumer, process.env.AWS_LAMBDA_FUNCTION_NAME, message?.record.eventSourceARN || message?.item?.source];
   return names.every(Boolean) ? names.map(String).map(literal).join(', ') : undefined;

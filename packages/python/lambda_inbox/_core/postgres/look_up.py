@@ -111,7 +111,12 @@ def may_share_key(message: Message) -> bool:
 
 
 def reader_sql(invocation: Invocation, message: Message) -> str | None:
-    """The consumer, the function and the queue as SQL arguments, or None if one of them has no name, as in a test."""
+    """The consumer, the function and the queue as SQL arguments, or None if one of them has no name, as in a test.
+
+    Under `sam local`, the names of the function and the queue are made up. If they were recorded, the deployed function would take the
+    local run for another function, and refuse its own duplicates."""
+    if os.environ.get("AWS_SAM_LOCAL") == "true":
+        return None
     # A self-managed Kafka has no ARN.
     queue = str(message.record.get("eventSourceARN") or (message.item.source if message.item else ""))
     names = [invocation.consumer, os.environ.get("AWS_LAMBDA_FUNCTION_NAME", ""), queue]
