@@ -60,7 +60,7 @@ impl Verdict {
             }
             _ => {
                 "the producer has changed the message (see may_differ) or reused an id, or the key \
-                 is not specific enough"
+                 is not specific enough: two tenants with the same id need a scope (see scope_at)"
             }
         };
         let reason = format!(

@@ -229,7 +229,10 @@ function checkConsumer(consumer) {
  */
 function causeOfMismatch(key) {
   if (key?.source === 'outbox') return "the sender's handler ran again and published another body; do not resend this message, or it will be processed twice";
-  return 'the producer has changed the message (see mayDiffer) or reused an id, or the key is not specific enough';
+  return (
+    'the producer has changed the message (see mayDiffer) or reused an id, or the key is not specific enough: two tenants with the same ' +
+    'id need a scope (see scopeAt)'
+  );
 }
 
 module.exports = {

@@ -48,7 +48,11 @@ async fn the_same_key_with_another_body_is_reported() {
             Ok(failed),
             "{id}"
         );
-        assert_eq!(world.outcomes(), [outcome], "{id}");
+        let [report] = world.reports().try_into().unwrap();
+        assert_eq!(report.outcome, outcome, "{id}");
+        let reason = report.reason.unwrap_or_default();
+        let names_the_scope = reason.contains("two tenants with the same id need a scope");
+        assert_eq!(names_the_scope, outcome == Outcome::Mismatch, "{reason}");
     }
     assert_eq!((world.keys().await, world.effects().await), (1, 1));
 }

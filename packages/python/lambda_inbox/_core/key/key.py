@@ -144,7 +144,10 @@ def cause_of_mismatch(key: Key | None) -> str:
     """Why this key may have come with another body."""
     if key and key.source == "outbox":
         return "the sender's handler ran again and published another body; do not resend this message, or it will be processed twice"
-    return "the producer has changed the message (see may_differ) or reused an id, or the key is not specific enough"
+    return (
+        "the producer has changed the message (see may_differ) or reused an id, or the key is not specific enough: two tenants with the "
+        "same id need a scope (see scope_at)"
+    )
 
 
 def is_plain(text: str) -> bool:
