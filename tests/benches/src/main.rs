@@ -84,7 +84,7 @@ struct Arguments {
 #[rustfmt::skip]
 const OTHER_NAMES: [(&str, &str); 10] = [
     (ORMS, "* each ORM, against a loop with the same ORM"),
-    ("cold_rust", "* the generated Rust function: start, first invocation, cost per message, size and memory"),
+    ("cold_rust", "* the generated Rust function: start, first invocation, cost per message when busy and quiet, size and memory"),
     ("cold_node", "* the same in Node, also compared with Powertools"),
     ("cold_python", "* the same in Python, also compared with Powertools"),
     ("cold", "cold_rust, a minimal build without the AWS SDK, and the memory after 10,000 messages"),

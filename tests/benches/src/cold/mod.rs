@@ -1,5 +1,5 @@
-//! Measures the functions that `init` generates: their cold start, their size, and the cost of a message. The same function
-//! written by hand and with Powertools is measured in the same run, because the times depend on the machine.
+//! Measures the functions that `init` generates: their cold start, their size, and the cost of a message in a busy and in a quiet
+//! function. The same function written by hand and with Powertools is measured in the same run, because the times depend on the machine.
 
 mod aws;
 mod bank;
@@ -36,6 +36,11 @@ const WARM_UP_MESSAGES: usize = 500;
 const BATCH: usize = 10;
 /// How long an idle process needs until it has nothing more to set up.
 const IDLE: Duration = Duration::from_millis(50);
+/// How long a quiet function waits for its next message. That is longer than node-postgres's default idle timeout, and than the time
+/// for which the inbox trusts an idle connection.
+const QUIET: Duration = Duration::from_secs(11);
+/// Each sample of a quiet function takes that long, so there are few.
+const QUIET_SAMPLES_MAX: usize = 3;
 
 /// The functions of one language.
 pub(crate) struct Contest {
@@ -174,12 +179,39 @@ async fn sample_warm(
             samples.server_cpu.extend(server_cpu.map(per_message));
         }
     }
+    for _ in 0..rounds.min(QUIET_SAMPLES_MAX) {
+        tokio::time::sleep(QUIET).await;
+        for (process, samples) in processes.iter_mut().zip(&mut *samples) {
+            deliver_one(process, bank, samples).await?;
+        }
+    }
     if contest.measures_later_memory {
         for (process, samples) in processes.iter_mut().zip(samples) {
             deliver(MESSAGES, process, bank).await?;
             samples.later_memory.extend(resident_bytes(process.pid()));
         }
     }
+    Ok(())
+}
+
+/// Measures what a single message costs a quiet function.
+async fn deliver_one(
+    process: &mut LocalRuntime,
+    bank: &mut Bank,
+    samples: &mut Samples,
+) -> Result<()> {
+    let event = bank.payments(1);
+    let round_trips = bank.round_trips();
+    let cpu = cpu_ms(process.pid());
+    let begin = Instant::now();
+    expect_success(process.invoke(&event).await)?;
+    let duration = begin.elapsed();
+    tokio::time::sleep(IDLE).await;
+    samples.quiet_duration.push(duration.as_secs_f64() * 1e3);
+    samples.quiet_trips.push(bank.round_trips() - round_trips);
+    samples
+        .quiet_cpu
+        .extend(increase(cpu, cpu_ms(process.pid())));
     Ok(())
 }
 

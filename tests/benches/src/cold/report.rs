@@ -15,6 +15,9 @@ pub(super) struct Samples {
     pub(super) message_cpu: Vec<f64>,
     pub(super) server_cpu: Vec<f64>,
     pub(super) message_trips: Vec<f64>,
+    pub(super) quiet_cpu: Vec<f64>,
+    pub(super) quiet_duration: Vec<f64>,
+    pub(super) quiet_trips: Vec<f64>,
     pub(super) idle_memory: Vec<f64>,
     pub(super) later_memory: Vec<f64>,
 }
@@ -22,7 +25,7 @@ pub(super) struct Samples {
 impl Samples {
     /// Each series with its label in the table, and its name and unit in the summary.
     #[rustfmt::skip]
-    fn rows(self, function: &Function) -> [(&str, &str, &str, Vec<f64>); 13] {
+    fn rows(self, function: &Function) -> [(&str, &str, &str, Vec<f64>); 16] {
         let size = |bytes: Option<u64>| bytes.iter().map(|&bytes| bytes as f64).collect();
         [
             ("CPU of the start", "cold_start_cpu", "ms", self.start_cpu),
@@ -34,6 +37,9 @@ impl Samples {
             ("CPU per message", "message_cpu", "ms", self.message_cpu),
             ("Postgres CPU per message", "message_server_cpu", "ms", self.server_cpu),
             ("round trips per message", "message_round_trips", "count", self.message_trips),
+            ("CPU of a quiet function's message", "quiet_cpu", "ms", self.quiet_cpu),
+            ("duration of that message", "quiet_commit_1ms", "ms", self.quiet_duration),
+            ("round trips of that message", "quiet_round_trips", "count", self.quiet_trips),
             ("binary or bundle", "binary_size", "bytes", size(function.size)),
             ("zip", "zip_size", "bytes", size(function.zip_size)),
             ("memory after the start", "idle_memory", "bytes", self.idle_memory),

@@ -9,7 +9,7 @@ use sqlx::PgConnection;
 use tower::{Service, ServiceExt};
 
 use super::delivery::Delivery;
-use super::floor::Floor;
+use super::floor::{Floor, FloorOfOnce};
 use super::peer::Peer;
 use super::{baseline, limit};
 use crate::server::NotOnce;
@@ -22,6 +22,7 @@ pub(crate) enum Consumer {
     LimitOfOne(PgConnection),
     LimitOfAll(PgConnection),
     Floor(Floor),
+    FloorOfOnce(FloorOfOnce),
     /// Called the way Lambda's runtime calls it.
     Function(InboxService),
     Peer(Box<Peer>),
@@ -46,6 +47,7 @@ impl Consumer {
                 limit::all(connection, "bare_inbox", &delivery.messages).await?
             }
             Self::Floor(floor) => floor.consume(&delivery.messages).await?,
+            Self::FloorOfOnce(floor) => floor.consume(&delivery.messages).await?,
             Self::Function(service) => {
                 let mut context = Context::default();
                 context.deadline = (UNIX_EPOCH.elapsed()? + TIME_LEFT).as_millis().try_into()?;

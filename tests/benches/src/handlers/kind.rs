@@ -12,6 +12,8 @@ pub(super) enum Kind {
     LimitOfOne,
     LimitOfAll,
     Floor(Handler),
+    /// The floor of a handler for each message that records one call.
+    FloorOfOnce,
     Pgbench(usize),
     Peer(Program),
     /// A handler for each message in Rust, without any setting.
@@ -91,7 +93,8 @@ impl Kind {
     pub(super) fn floor(self) -> Option<Self> {
         Some(Self::Floor(match self {
             Self::Loop => Handler::FlushEach(1),
-            Self::Defaults | Self::Once => DEFAULTS,
+            Self::Defaults => DEFAULTS,
+            Self::Once => return Some(Self::FloorOfOnce),
             Self::Peer(Program::Executemany) => Handler::Bulk,
             Self::Ours(handler) => handler,
             Self::Peer(Program::OnPostgres(_, form)) => match form {
@@ -104,6 +107,7 @@ impl Kind {
             Self::LimitOfOne
             | Self::LimitOfAll
             | Self::Floor(_)
+            | Self::FloorOfOnce
             | Self::Pgbench(_)
             | Self::Peer(Program::Powertools | Program::PythonOnRedis)
             | Self::OnRedis => return None,
@@ -118,6 +122,7 @@ impl fmt::Display for Kind {
             Self::LimitOfOne => write!(f, "the limit for each message"),
             Self::LimitOfAll => write!(f, "the limit for a whole batch"),
             Self::Floor(handler) => write!(f, "the floor, {handler}"),
+            Self::FloorOfOnce => write!(f, "the floor, with a recorded call"),
             Self::Pgbench(k) => write!(f, "pgbench, {k} at once"),
             Self::Peer(program) => write!(f, "{program}"),
             Self::Defaults => write!(f, "Rust, default settings"),

@@ -32,7 +32,7 @@ use crate::figures::Summary;
 use crate::slow_disk::SlowDisk;
 use arena::Arena;
 use consumer::Consumer;
-use floor::Floor;
+use floor::{Floor, FloorOfOnce};
 use kind::{Handler, Kind};
 use peer::Peer;
 use pgbench::Pgbench;
@@ -145,6 +145,7 @@ async fn runner(kind: Kind, arena: &mut Arena) -> Result<Runner> {
         Kind::LimitOfOne => Consumer::LimitOfOne(options.connect().await?),
         Kind::LimitOfAll => Consumer::LimitOfAll(options.connect().await?),
         Kind::Floor(handler) => Consumer::Floor(Floor::connect(handler, &options).await?),
+        Kind::FloorOfOnce => Consumer::FloorOfOnce(FloorOfOnce::connect(&options).await?),
         Kind::Defaults => {
             let inbox = Inbox::builder("bench", options).build()?;
             Consumer::Function(inbox.handler(credit::one))

@@ -5,7 +5,8 @@ use super::kind::Form::{
 };
 use super::kind::Handler::{Bulk, FlushEach, PerMessage, Statement};
 use super::kind::Kind::{
-    self, Defaults, Floor, LimitOfAll, LimitOfOne, Loop, OnRedis, Once, Ours, Peer, Pgbench,
+    self, Defaults, Floor, FloorOfOnce, LimitOfAll, LimitOfOne, Loop, OnRedis, Once, Ours, Peer,
+    Pgbench,
 };
 use super::kind::Program::{Executemany, OnPostgres, Powertools, PythonOnRedis};
 use super::kind::{DEFAULTS, Language};
@@ -16,6 +17,7 @@ pub(crate) const VARIANTS: &[Variant] = &[
     fresh("baseline", Loop, 10),
     fresh("floor_default", Floor(DEFAULTS), 10),
     usual("rust_default", Defaults, 10),
+    fresh("floor_once", FloorOfOnce, 10),
     usual("rust_once", Once, 10),
     fresh("limit_1", LimitOfOne, 10),
     fresh("floor_1", Floor(PerMessage(1)), 10),
