@@ -113,10 +113,9 @@ table! {
         /// Tells [`inboxctl verify`](../guide/production.md#verify-a-deployment) that this function passes every message to
         /// an inbox, so it is safe to send a probe (a test message).
         PROBES = "LAMBDA_INBOX_PROBES", SWITCH, default: "off";
-        /// How the Rust library generates the
-        /// [ids of published messages](../guide/outbox.md#copies-and-restores). Choose `lasting`
-        /// for a new consumer.
-        OUTBOX_IDS = "LAMBDA_INBOX_OUTBOX_IDS", Word("dated or lasting"), default: "dated";
+        /// How the Rust library generates the ids of published messages. `dated` is for
+        /// [a time-ordered receiver](../guide/rust.md#options-for-high-volumes).
+        OUTBOX_IDS = "LAMBDA_INBOX_OUTBOX_IDS", Word("lasting or dated"), default: "lasting";
         /// Whether a database outage fails the invocation, which makes it visible in Lambda's
         /// `Errors` metric.
         OUTAGE_POLICY = "LAMBDA_INBOX_OUTAGE_POLICY", Word("fail-invocation or report-each"), default: "fail-invocation";
