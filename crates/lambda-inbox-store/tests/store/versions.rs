@@ -171,8 +171,7 @@ async fn a_warm_consumer_of_the_last_release_keeps_writing_the_failure_log() {
     );
     run(&mut admin, grants).await;
     let mut consumer = PgConnection::connect_with(&login).await.unwrap();
-    let log =
-        "SELECT lambda_inbox.log_failure('warm', 'sqs', 'm-1', 'm-1', 'failed', NULL, 'no', 1)";
+    let log = "SELECT lambda_inbox.log_failed_attempt('warm', 'sqs', 'm-1', 'm-1', 'failed', NULL, 'no', 1, NULL)";
     consumer.execute(log).await.unwrap();
     migrate(&mut admin, &Schema::default()).await.unwrap();
     consumer.execute(log).await.unwrap();
