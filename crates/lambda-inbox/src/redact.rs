@@ -16,7 +16,7 @@ pub(crate) fn redact_urls(text: &str) -> String {
     let mut previous = String::new();
     for word in text.split_inclusive(char::is_whitespace) {
         let mut word = without_logins(word);
-        let path = path_start(&word).or_else(|| bare_path_start(&previous, &word));
+        let path = bare_path_start(&previous, &word).or_else(|| path_start(&word));
         hide_from(path, &mut word);
         hide_from(query_start(&word), &mut word);
         redacted += &word;
@@ -48,6 +48,12 @@ fn authority(url: &str) -> &str {
     url.split(['/', '?']).next().unwrap_or_default()
 }
 
+/// Returns whether the slash that starts `rest` belongs to the `://` after a scheme.
+fn is_scheme(before: &str, rest: &str) -> bool {
+    before.ends_with(':') && rest.starts_with("//")
+        || before.ends_with(r":\") && rest.starts_with(r"/\/")
+}
+
 fn without_logins(word: &str) -> String {
     let mut redacted = String::new();
     let mut copied = 0;
@@ -66,10 +72,10 @@ fn path_start(word: &str) -> Option<usize> {
     urls(word).find_map(|(scheme, start)| {
         let host = authority(&word[start..]);
         let rest = &word[start + host.len()..];
+        // In a list such as `https://one.example,https://two.example`, the slash starts no path.
+        let is_listed = is_scheme(host, rest);
         let host = host.strip_suffix('\\').unwrap_or(host);
         let is_source = |source: &&str| scheme.eq_ignore_ascii_case(source);
-        // In a list such as `https://one.example,https://two.example`, the slash starts no path.
-        let is_listed = host.ends_with(':') && (rest.starts_with("//") || rest.starts_with(r"/\/"));
         if rest.is_empty() || is_listed || SOURCE_SCHEMES.iter().any(is_source) {
             return None;
         }
@@ -89,9 +95,9 @@ fn bare_path_start(previous: &str, word: &str) -> Option<usize> {
         .iter()
         .any(|end| label.ends_with(end));
     let is_quoted = label.ends_with("url ") && word.starts_with(['\'', '"']);
-    let end = authority(word).len();
-    let has_path = word[end..].starts_with('/') && urls(word).next().is_none();
-    ((has_colon || is_quoted) && has_path).then_some(end + 1)
+    let (host, rest) = word.split_at(authority(word).len());
+    let has_path = rest.starts_with('/') && !is_scheme(host, rest);
+    ((has_colon || is_quoted) && has_path).then_some(host.len() + 1)
 }
 
 /// Returns the position after the first `?`, `&` or `#` that introduces a parameter.

@@ -26,13 +26,13 @@ const AUTHORITY = String.raw`(?:(?!${SLASHES})[^\s/?])*`;
 const REST = String.raw`\S*[^\s.,:;'")\]}>]`;
 
 /** If a colon isn't followed by a port, the next `/` or `?` may be inside a password, so the host is hidden too. */
-const BEFORE_DOUBTFUL_HOST = String.raw`${REMOTE}(?=[^\s/?:[]*(?!${SLASHES}):(?!\d+\\?[/?])${AUTHORITY}[/?])`;
+const BEFORE_POSSIBLE_PASSWORD = String.raw`${REMOTE}(?=[^\s/?:[]*(?!${SLASHES}):(?!\d+\\?[/?])${AUTHORITY}[/?])`;
 
 /** requests and urllib3 quote a path without its host, after `url: `. */
-const BEFORE_BARE_PATH = String.raw`url(?:['"]?: | (?=['"]))(?!\S*${SLASHES})${AUTHORITY}/`;
+const BEFORE_BARE_PATH = String.raw`url(?:['"]?: | (?=['"]))${AUTHORITY}/`;
 
 const URL_LOGIN = new RegExp(String.raw`(${SLASHES})[^\s/?]*@`, 'g');
-const URL_PATH = new RegExp(`(${BEFORE_DOUBTFUL_HOST}|${REMOTE}${AUTHORITY}/|${BEFORE_BARE_PATH})${REST}`, 'gi');
+const URL_PATH = new RegExp(`(${BEFORE_POSSIBLE_PASSWORD}|${REMOTE}${AUTHORITY}/|${BEFORE_BARE_PATH})${REST}`, 'gi');
 const URL_QUERY = new RegExp(String.raw`([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z\d]))${REST}`, 'g');
 
 /** A claim throws it, so that the transaction of a duplicate is rolled back. */

@@ -25,12 +25,12 @@ AUTHORITY = rf"(?:(?!{SLASHES})[^\s/?])*"
 # The rest of the word, without closing punctuation.
 REST = r"""\S*[^\s.,:;'")\]}>]"""
 # If a colon isn't followed by a port, the next `/` or `?` may be inside a password, so the host is hidden too.
-BEFORE_DOUBTFUL_HOST = rf"{REMOTE}(?=[^\s/?:\[]*(?!{SLASHES}):(?![0-9]+\\?[/?]){AUTHORITY}[/?])"
+BEFORE_POSSIBLE_PASSWORD = rf"{REMOTE}(?=[^\s/?:\[]*(?!{SLASHES}):(?![0-9]+\\?[/?]){AUTHORITY}[/?])"
 # requests and urllib3 quote a path without its host, after `url: `.
-BEFORE_BARE_PATH = rf"""url(?:['"]?: | (?=['"]))(?!\S*{SLASHES}){AUTHORITY}/"""
+BEFORE_BARE_PATH = rf"""url(?:['"]?: | (?=['"])){AUTHORITY}/"""
 
 URL_LOGIN = rf"({SLASHES})[^\s/?]*@"
-URL_PATH = rf"(?i)({BEFORE_DOUBTFUL_HOST}|{REMOTE}{AUTHORITY}/|{BEFORE_BARE_PATH}){REST}"
+URL_PATH = rf"(?i)({BEFORE_POSSIBLE_PASSWORD}|{REMOTE}{AUTHORITY}/|{BEFORE_BARE_PATH}){REST}"
 URL_QUERY = rf"([?&#](?=[^\s,?&#=]+=)|\?(?=[A-Za-z0-9])){REST}"
 
 
