@@ -295,7 +295,10 @@ BEGIN
     -- Above READ COMMITTED, the snapshot is taken no later than the claim. So if the handler takes a lock and then reads, it misses the
     -- changes of the lock's previous holder. Rust requests this check with a comment in its COMMIT query, and Node and Python call
     -- watch_locks().
-    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
+    IF current_setting('transaction_isolation') = 'read committed' THEN
+        -- Each transaction compiles every condition that it reaches, so the usual case has a short one of its own.
+        NULL;
+    ELSIF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
         strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
         OR current_setting('inbox.earlier_locks', true) <> '')
     THEN
@@ -340,8 +343,10 @@ BEGIN
 
     -- With one flush, Rust asks to skip the wait for the disk. Only the start of the query counts, because the rest of it contains
     -- the next message's key.
-    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
-        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+    IF octet_length(NEW.fingerprint) % 32 <> 2 THEN
+        NULL;
+    ELSIF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
         -- With remote_apply, the user wants each effect to be readable on the standbys immediately.
         AND current_setting('synchronous_commit') <> 'remote_apply'
     THEN

@@ -123,6 +123,19 @@ BEGIN
     END IF;
 END $$;
 
+-- Version 37 added these columns.
+DO $$
+BEGIN
+    IF to_regclass('lambda_inbox.inbox_call') IS NOT NULL
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('lambda_inbox.inbox_call') AND attname = 'reached_by') THEN
+        ALTER TABLE lambda_inbox.inbox_call
+            ADD reached_by xid8,
+            ADD may_skip boolean,
+            ADD block_reason text,
+            ADD linked_id text COLLATE "C";
+    END IF;
+END $$;
+
 -- DROP FUNCTION IF EXISTS would print a notice for each function that is already gone.
 DO $$
 DECLARE
@@ -139,6 +152,7 @@ BEGIN
             -- These now have more arguments. A call that omits the optional ones would be ambiguous if both signatures existed.
             'begin_call(text, text, text, uuid, float8, uuid)',
             'begin_call(text, text, text, uuid, float8, uuid, text)',
+            'begin_call(text, text, text, uuid, float8, uuid, text, bytea, text, text)',
             'end_call(text, text, text, uuid, bytea)',
             'end_call(text, text, text, uuid, bytea, text, text)',
             'lock_call(text, text, text)',

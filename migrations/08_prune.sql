@@ -119,7 +119,12 @@ BEGIN
         ), '0');
 
         WITH due AS MATERIALIZED (
-            SELECT ctid FROM lambda_inbox.inbox_call WHERE consumer = current_name AND used_at BETWEEN since AND until
+            SELECT ctid FROM lambda_inbox.inbox_call AS c WHERE consumer = current_name AND used_at BETWEEN since AND until
+                -- A link stays as long as its call does. 07_calls.sql explains links.
+                AND CASE WHEN name = '' AND linked_id IS NOT NULL THEN (
+                    SELECT coalesce(used_at > until, true) FROM lambda_inbox.inbox_call
+                    WHERE (id, name) = (c.linked_id, c.scope) AND (consumer = current_name) IS TRUE
+                ) END IS NOT TRUE
             ORDER BY used_at LIMIT max_rows - total FOR UPDATE SKIP LOCKED
         ), gone AS (
             DELETE FROM lambda_inbox.inbox_call WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) RETURNING used_at

@@ -6,8 +6,10 @@
 -- claim_message() and the other functions that consumers call.
 GRANT EXECUTE ON FUNCTION
     lambda_inbox.accept_call(uuid, text),
-    lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text),
+    lambda_inbox.accept_calls(uuid[], text),
+    lambda_inbox.begin_call(text, text, text, uuid, double precision, uuid, text, bytea, text, text, xid8, boolean),
     lambda_inbox.begin_prune(jsonb),
+    lambda_inbox.blocking_calls(text, integer),
     lambda_inbox.calls_of_message(text, integer),
     lambda_inbox.check_consumer(text, text, text, text[]),
     lambda_inbox.check_prune(text[], text),
@@ -18,10 +20,12 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.end_call(text, text, text, uuid, bytea, text, text, bytea, text, text, boolean),
     lambda_inbox.end_prune(jsonb),
     lambda_inbox.failed_before(text, uuid[]),
+    lambda_inbox.find_earlier_calls(text, text, text),
     lambda_inbox.find_unsent(text, text),
     lambda_inbox.flush(),
     lambda_inbox.former_name(text, text, text, text[]),
     lambda_inbox.gauges_of_stopped_prune(text),
+    lambda_inbox.has_earlier_calls(text, text, text),
     lambda_inbox.is_first_row_of_a_claim(),
     lambda_inbox.is_group_waiting(text, bytea, bytea),
     lambda_inbox.judge_record(uuid, text, boolean, text, text, boolean, bigint, boolean),
@@ -31,6 +35,8 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.lock_unsent(uuid[], xid8[], interval),
     lambda_inbox.log_failed_attempt(text, bytea, bytea, bytea, text, text, bytea, integer, bytea),
     lambda_inbox.look_up_set(text, jsonb),
+    lambda_inbox.mark_skipped_calls(text, text, text, xid8),
+    lambda_inbox.may_have_calls(text),
     lambda_inbox.may_prune_now(text[], integer),
     lambda_inbox.members_of(jsonb),
     lambda_inbox.next_outbox_position(),
@@ -43,6 +49,7 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.outbox_backlog(),
     lambda_inbox.outbox_id(text, text, text, bytea, text, integer),
     lambda_inbox.parked_backlog(text[]),
+    lambda_inbox.prove_without_calls(text, boolean, text, text, text),
     lambda_inbox.prune_batch(jsonb, double precision),
     lambda_inbox.prune_figures(text[]),
     lambda_inbox.prune_turns(text[], text),
@@ -61,6 +68,7 @@ GRANT EXECUTE ON FUNCTION
     lambda_inbox.stop_retry(text, bigint),
     lambda_inbox.take_from(bytea, text, bigint, boolean, bigint, boolean),
     lambda_inbox.take_records(text, bigint, boolean, bigint, boolean),
+    lambda_inbox.undo_call(uuid, text),
     lambda_inbox.unknown_calls(text, uuid, integer),
     lambda_inbox.waiting_in(text, bigint, bigint, integer),
     lambda_inbox.waiting_sources(text),
@@ -73,6 +81,9 @@ REVOKE ALL ON FUNCTION lambda_inbox.place_published() FROM PUBLIC;
 
 -- A prune of all consumers would have to stop if it could not read the others' retentions.
 GRANT SELECT ON lambda_inbox.inbox_retention TO PUBLIC;
+
+-- Without this, each message would search for calls even if its consumer has none.
+GRANT SELECT ON lambda_inbox.inbox_callers TO PUBLIC;
 
 -- Only the roles that may delete keys may prune.
 DO $$

@@ -128,8 +128,9 @@ SELECT lambda_inbox.note_prune('receipts', NULL, pruned_until) FROM lambda_inbox
 -- test: rename-copy-calls
 INSERT INTO lambda_inbox.inbox_call
 SELECT 'billing', name, id, gen_random_uuid(), started_at, check_after_seconds, result, used_at, result_kind, scope,
-  request_hash, message_source, message_id, has_written
+  request_hash, message_source, message_id, has_written, NULL, may_skip, block_reason, linked_id
 FROM lambda_inbox.inbox_call WHERE consumer = 'payments' ON CONFLICT DO NOTHING;
+SELECT lambda_inbox.note_caller('billing');
 
 -- ## Retire the old name
 -- Replace billing with the new name. If the UPDATE moves any parked records, check whether later records of their groups overtook them.
@@ -168,13 +169,15 @@ INSERT INTO lambda_inbox.inbox SELECT * FROM copied ON CONFLICT DO NOTHING;
 CREATE TEMPORARY TABLE copied_calls (call jsonb);
 \copy copied_calls FROM 'calls.tsv'
 INSERT INTO lambda_inbox.inbox_call
-SELECT c.* FROM copied_calls, jsonb_populate_record(NULL::lambda_inbox.inbox_call, '{"has_written": false}' || call) c
+SELECT c.* FROM copied_calls, jsonb_populate_record(NULL::lambda_inbox.inbox_call, '{"has_written": false}' || (call - 'reached_by')) c
 ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = excluded.attempt, started_at = excluded.started_at,
   check_after_seconds = excluded.check_after_seconds, result = excluded.result, used_at = excluded.used_at,
   result_kind = excluded.result_kind, scope = excluded.scope, request_hash = excluded.request_hash,
-  message_source = excluded.message_source, message_id = excluded.message_id, has_written = excluded.has_written
+  message_source = excluded.message_source, message_id = excluded.message_id, has_written = excluded.has_written,
+  may_skip = excluded.may_skip, block_reason = excluded.block_reason, linked_id = excluded.linked_id
 WHERE coalesce(inbox_call.result, '') = '' AND excluded.result IS NOT NULL
   OR inbox_call.result IS NULL AND excluded.started_at >= inbox_call.started_at;
+SELECT lambda_inbox.note_caller(name) FROM lambda_inbox.consumers_with_calls() AS name;
 
 -- ## Restore the outbox salt
 -- Run the first line in the old database or a correct restore, and the second in the new one. A copy that will run alongside the
@@ -256,16 +259,19 @@ DO $$ BEGIN
   SET LOCAL search_path = lambda_inbox;
   DROP TABLE IF EXISTS inbox, inbox_by_time, inbox_call, inbox_failure, inbox_parked, inbox_reader, inbox_retention,
     inbox_two_phase, migration, outbox, outbox_salt;
-  DROP SEQUENCE IF EXISTS inbox_flush, outbox_position;
-  DROP FUNCTION IF EXISTS accept_call, begin_call, begin_prune, calls_of_message, check_consumer, check_prune, check_source_retention,
-    claim, claim_message, claim_set, commit_in_two_phases, delete_in_slices, delete_results, end_call, end_prune, failed_before,
-    find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting,
-    judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_unsent, log_failed_attempt,
-    log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_prune, note_reader,
-    note_record, note_sent, oldest_keys, open_transactions, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published,
-    prove, prune, prune_batch, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, readable, refuse_duplicates,
+  DROP SEQUENCE IF EXISTS inbox_callers, inbox_flush, outbox_position;
+  DROP FUNCTION IF EXISTS accept_call, accept_calls, begin_call, begin_prune, blocking_calls, call_prefix, calls_of_message,
+    check_call_privilege, check_consumer, check_prune, check_source_retention, claim, claim_message, claim_set, commit_in_two_phases,
+    consumers_with_calls, default_call_id, delete_in_slices, delete_results, end_call, end_prune, failed_before, find_earlier_calls,
+    find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, has_earlier_calls, is_first_row_of_a_claim,
+    is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, limit_statement_time, lock_call, lock_call_header,
+    lock_unsent, log_failed_attempt, log_failure, look_up, look_up_set, mark_skipped_calls, may_delete_keys, may_have_calls,
+    may_prune_now, members_of, next_outbox_position, note_caller, note_prune, note_reader, note_record, note_sent, oldest_keys,
+    open_transactions, other_readers, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prove_without_calls, prune,
+    prune_batch, prune_figures, prune_log, prune_turns, publish, publish_again, publish_for, reach_call, readable, refuse_duplicates,
     refuse_other_commits, release_records, replace_result, resolve_call, seconds_of, session_waits, shared_names, source_of, stop_retry,
-    stored_id, take_from, take_records, unknown_calls, waiting_in, waiting_sources, watch_locks, why_unsendable;
+    stored_id, take_from, take_records, undo_call, unknown_calls, unreached_calls, waiting_in, waiting_sources, watch_locks,
+    why_unsendable;
   -- Only schema versions before 33 have these.
   DROP FUNCTION IF EXISTS find_attempt, prune_calls, prune_results;
   DROP SCHEMA lambda_inbox;

@@ -41,7 +41,7 @@ pub(crate) async fn count(common: &Common, consumer: Option<&str>) -> Result<Cou
     let answer = common.call(&command).await?;
     let count = answer
         .calls
-        .partition_point(|call| call.running_until.is_none());
+        .partition_point(|call| call.is_unknown() && call.running_until.is_none());
     Ok(match answer.has_more && count == answer.calls.len() {
         true => Count::AtLeast(count as i64),
         false => Count::Exactly(count as i64),

@@ -6,11 +6,12 @@ use crate::session::connect;
 use crate::settings::FunctionSettings;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::inspect::{
-    NewResult, accept_call, replace_result, resolve_call, unknown_calls,
+    NewResult, accept_calls, blocking_calls, replace_result, resolve_call, undo_call, unknown_calls,
 };
 use lambda_inbox_store::{CallResult, ResultKind, Schema};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -77,8 +78,12 @@ pub enum CallResolution {
     NotDone {
         /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
         attempt: String,
+        /// Delete the call even if it has a result.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        #[cfg_attr(feature = "clap", arg(long))]
+        replace: bool,
     },
-    /// Let retries use the result of a call whose request has changed, or that has written
+    /// Let a message continue although it has skipped a call, or a call has changed or written
     #[non_exhaustive]
     Accept {
         /// The attempt's UUID, from the message's failure reason.
@@ -98,8 +103,8 @@ impl CallResolution {
         }
     }
 
-    pub fn not_done(attempt: String) -> Self {
-        Self::NotDone { attempt }
+    pub fn not_done(attempt: String, replace: bool) -> Self {
+        Self::NotDone { attempt, replace }
     }
 
     pub fn accept(attempt: String) -> Self {
@@ -107,7 +112,7 @@ impl CallResolution {
     }
 
     fn attempt(&self) -> &str {
-        let (Self::Done { attempt, .. } | Self::NotDone { attempt } | Self::Accept { attempt }) =
+        let (Self::Done { attempt, .. } | Self::NotDone { attempt, .. } | Self::Accept { attempt }) =
             self;
         attempt
     }
@@ -117,7 +122,8 @@ impl CallResolution {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CallsAnswer {
-    /// The calls, by consumer and oldest first. Those that may still be running come last.
+    /// The calls, by consumer and oldest first. Those with an unknown outcome come first, and those
+    /// that may still be running come last.
     pub calls: Vec<UnknownCall>,
     /// Whether `calls` was truncated.
     pub has_more: bool,
@@ -142,18 +148,19 @@ async fn list_or_resolve(
     let pg = &mut connect(schema, until).await?;
     let mut answer = CallsAnswer::default();
     if let Some(resolution) = &command.resolve {
-        answer
-            .calls
-            .push(resolve(pg, schema, &command, resolution).await?);
+        let accepted = accept_all(pg, schema, &command, std::slice::from_ref(resolution)).await?;
+        let call = resolve(pg, schema, &command, resolution, &accepted).await?;
+        answer.calls.push(call);
     } else if command.resolve_each.is_empty() {
         let consumer = command.consumer.as_deref();
         let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
-        let found = unknown_calls(pg, schema, consumer, None, limit, TIMEOUT).await;
+        let found = blocking_calls(pg, schema, consumer, limit, TIMEOUT).await;
         (answer.calls, answer.has_more) = found.map_err(FunctionError::Calls)?;
     }
+    let accepted = accept_all(pg, schema, &command, &command.resolve_each).await?;
     for resolution in &command.resolve_each {
         let attempt = resolution.attempt();
-        match resolve(pg, schema, &command, resolution).await {
+        match resolve(pg, schema, &command, resolution, &accepted).await {
             Ok(call) => answer.calls.push(call),
             Err(error) => answer.errors.push(format!("{attempt}: {}", chain(&error))),
         }
@@ -161,12 +168,41 @@ async fn list_or_resolve(
     Ok(answer)
 }
 
-/// Applies one resolution, and returns its call.
+/// Applies every `Accept` among the resolutions in one statement, because each statement reads the
+/// whole table. Returns the calls by their attempts.
+async fn accept_all(
+    pg: &mut PgConnection,
+    schema: &Schema,
+    command: &CallsCommand,
+    resolutions: &[CallResolution],
+) -> Result<HashMap<String, UnknownCall>, FunctionError> {
+    let attempts: Vec<_> = resolutions
+        .iter()
+        .filter(|resolution| matches!(resolution, CallResolution::Accept { .. }))
+        .map(CallResolution::attempt)
+        .collect();
+    if attempts.is_empty() {
+        return Ok(HashMap::new());
+    }
+    let consumer = command.consumer.as_deref();
+    let accepted = accept_calls(pg, schema, &attempts, consumer, command.dry_run, TIMEOUT).await;
+    let calls = accepted.map_err(FunctionError::Calls)?.into_iter();
+    Ok(calls.map(|call| (digits_of(&call.attempt), call)).collect())
+}
+
+/// Postgres accepts several spellings of a UUID.
+fn digits_of(attempt: &str) -> String {
+    let digits = attempt.chars().filter(char::is_ascii_hexdigit);
+    digits.map(|digit| digit.to_ascii_lowercase()).collect()
+}
+
+/// Applies one resolution, unless [`accept_all`] has, and returns its call.
 async fn resolve(
     pg: &mut PgConnection,
     schema: &Schema,
     command: &CallsCommand,
     resolution: &CallResolution,
+    accepted: &HashMap<String, UnknownCall>,
 ) -> Result<UnknownCall, FunctionError> {
     let attempt = resolution.attempt();
     let consumer = command.consumer.as_deref();
@@ -177,12 +213,22 @@ async fn resolve(
         } => Some(result_of(result, *is_json)?),
         CallResolution::NotDone { .. } | CallResolution::Accept { .. } => None,
     };
-    let found = unknown_calls(pg, schema, consumer, Some(attempt), 1, TIMEOUT).await;
-    let (unknown, _) = found.map_err(FunctionError::Calls)?;
+    let accepted = accepted.get(&digits_of(attempt));
+    let unknown = match accepted {
+        Some(_) => Ok(Vec::new()),
+        None => unknown_calls(pg, schema, consumer, Some(attempt), TIMEOUT).await,
+    };
+    let unknown = unknown.map_err(FunctionError::Calls)?;
     let (calls, action) = match (resolution, &result) {
+        (CallResolution::Accept { .. }, _) if !unknown.is_empty() => {
+            return Err(FunctionError::CallWithoutResult(attempt.to_owned()));
+        }
         (CallResolution::Accept { .. }, _) => {
-            let accepted = accept_call(pg, schema, attempt, consumer, is_dry_run, TIMEOUT).await;
-            (accepted, "a call was accepted")
+            (Ok(Vec::from_iter(accepted.cloned())), "a call was accepted")
+        }
+        (CallResolution::NotDone { replace: true, .. }, _) if unknown.is_empty() => {
+            let undone = undo_call(pg, schema, attempt, consumer, is_dry_run, TIMEOUT).await;
+            (undone, "a finished call was undone")
         }
         (CallResolution::Done { replace, .. }, Some(result)) if unknown.is_empty() => {
             let new = NewResult {

@@ -181,12 +181,19 @@ pub enum FunctionError {
     Calls(#[source] sqlx::Error),
     /// The attempt to resolve belongs to another consumer, or has been resolved or replaced.
     #[error(
-        "nothing was changed: no selected call has this attempt; if you marked it `done` or \
-         `not-done` by mistake, pause the consumer now, and see \"A call with an unknown outcome\" in \
-         lambda-inbox's docs/runbooks/redrive.md; otherwise it may have been resolved or replaced, \
-         so run `inboxctl calls` again; to change a stored result, use `done --replace --result`"
+        "nothing was changed: no selected call has this attempt; it may have been resolved or replaced, \
+         so run `inboxctl calls` again; to change a stored result, use `done --replace --result`, and \
+         to undo a finished call, use `not-done --replace`; if you marked it `not-done` by mistake, \
+         pause the consumer now, and see \"A call with an unknown outcome\" in lambda-inbox's \
+         docs/runbooks/redrive.md"
     )]
     NoSuchAttempt,
+    /// `calls accept` was given a call whose outcome is unknown.
+    #[error(
+        "the attempt has no result: find out whether the service has acted, and run \
+         `inboxctl calls done {0} --result VALUE` or `inboxctl calls not-done {0}`"
+    )]
+    CallWithoutResult(String),
     /// The result for `calls done` was declared as JSON, but is not valid.
     #[error("the result is not valid JSON: correct it, or pass a string with --result")]
     ResultNotJson,
@@ -232,6 +239,7 @@ impl From<FunctionError> for Diagnostic {
             FunctionError::Parked(_) => "LambdaInbox.ParkedFailed",
             FunctionError::Calls(_)
             | FunctionError::NoSuchAttempt
+            | FunctionError::CallWithoutResult(_)
             | FunctionError::ResultNotJson
             | FunctionError::ResultLooksLikeJson => "LambdaInbox.CallsFailed",
             FunctionError::Stream(_) => "LambdaInbox.StreamUnknown",

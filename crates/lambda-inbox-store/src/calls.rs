@@ -1,4 +1,4 @@
-//! Records calls to services that have no idempotency keys. The rules are in the SQL functions
+//! Records the calls that `once` makes to other services. The rules are in the SQL functions
 //! `begin_call` and `end_call`, which the Rust, Node and Python libraries share.
 //!
 //! A record must survive the rollback of its message, so it is written on the store's *spare*
@@ -24,10 +24,21 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The size of the longest result that `end_call` stores.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
 
+/// One run of a handler, which may make calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// The consumer whose handler it is.
+    pub consumer: Consumer,
+    /// The key of its message.
+    pub message: Key,
+    /// The id of that message's transaction.
+    pub transaction_id: u64,
+}
+
 /// One attempt to make a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallAttempt {
-    consumer: Consumer,
+    caller: Caller,
     /// What the call does, such as `charge`.
     pub name: String,
     /// What the call is for, such as a recipient, or `None` if the call belongs to its message.
@@ -36,12 +47,12 @@ pub struct CallAttempt {
     pub request: Fingerprint,
     /// The scope that owns the call, such as a tenant, or `None` if any message may use it.
     scope: Option<String>,
-    message: Key,
+    may_skip: bool,
     attempt: String,
 }
 
 impl CallAttempt {
-    /// Creates an attempt of the call that `message` makes.
+    /// Creates an attempt of a call. `may_skip` says whether a retry need not reach that call.
     ///
     /// The attempt's ID comes directly from the operating system. Any crate can make `uuid` use a
     /// seeded generator, which repeats its IDs in environments that were restored from one snapshot.
@@ -50,23 +61,23 @@ impl CallAttempt {
     /// If the operating system provides no random bytes.
     #[expect(clippy::expect_used, reason = "a `HashMap` panics in this case too")]
     pub fn new(
-        consumer: Consumer,
-        message: Key,
+        caller: Caller,
         name: String,
         id: Option<String>,
         scope: Option<String>,
         request: Fingerprint,
+        may_skip: bool,
     ) -> Self {
         let mut random = [0; 16];
         getrandom::fill(&mut random).expect("the system provides random bytes");
         let attempt = uuid::Builder::from_random_bytes(random).into_uuid();
         Self {
-            consumer,
+            caller,
             name,
             id,
             request,
             scope,
-            message,
+            may_skip,
             attempt: attempt.to_string(),
         }
     }
@@ -74,13 +85,13 @@ impl CallAttempt {
     /// Returns the arguments `?1` to `?7`, which both SQL functions take.
     fn arguments(&self) -> Arguments {
         Arguments::default()
-            .text(Some(self.consumer.as_str()))
+            .text(Some(self.caller.consumer.as_str()))
             .text(Some(&self.name))
             .text(self.id.as_deref())
             .text(self.scope.as_deref())
             .bytes(self.request.as_bytes())
-            .text(Some(self.message.source()))
-            .text(Some(self.message.id()))
+            .text(Some(self.caller.message.source()))
+            .text(Some(self.caller.message.id()))
     }
 }
 
@@ -137,12 +148,25 @@ pub enum ResultKind {
     Missing,
 }
 
+/// The answer of [`Store::begin_call`].
+#[derive(Debug, Deserialize)]
+pub struct CallAnswer {
+    /// What may happen to this call.
+    #[serde(flatten)]
+    pub state: CallState,
+    /// Whether the run has now reached all earlier calls of its message.
+    #[serde(default)]
+    pub has_caught_up: bool,
+}
+
 /// What [`Store::begin_call`] has decided.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum CallState {
     /// The attempt is on disk and on the synchronous standbys, so the call may be made.
     Call,
+    /// The call is new, and the run has not reached all earlier calls of its message.
+    Behind,
     /// The service has already acted.
     Done {
         /// The stored result.
@@ -188,14 +212,39 @@ impl Store {
         check_after: Duration,
         replaces: Option<&str>,
         until: Instant,
-    ) -> Result<CallState, CallRecordError> {
+    ) -> Result<CallAnswer, CallRecordError> {
         let arguments = call
             .arguments()
             .text(has_time.then_some(&call.attempt))
             .text(Some(&check_after.as_secs_f64().to_string()))
-            .text(replaces);
-        let function = "begin_call(?1, ?2, ?3, ?8, ?9, ?10, ?4, ?5, ?6, ?7)";
+            .text(replaces)
+            .text(Some(&call.caller.transaction_id.to_string()))
+            .text(Some(&call.may_skip.to_string()));
+        let function = "begin_call(?1, ?2, ?3, ?8, ?9, ?10, ?4, ?5, ?6, ?7, ?11, ?12)";
         self.query_on_spare(function, &arguments, until).await
+    }
+
+    /// Marks the earlier calls that a run has not reached, so that an operator sees them. Returns
+    /// the reason why its message fails, or `None` if there are no such calls.
+    ///
+    /// # Errors
+    /// [`CallRecordError`]. It is safe to repeat the query.
+    pub async fn mark_skipped_calls(
+        &self,
+        caller: &Caller,
+        until: Instant,
+    ) -> Result<Option<String>, CallRecordError> {
+        #[derive(Deserialize)]
+        struct Answer {
+            reason: Option<String>,
+        }
+        let arguments = Arguments::default()
+            .text(Some(caller.consumer.as_str()))
+            .text(Some(caller.message.source()))
+            .text(Some(caller.message.id()))
+            .text(Some(&caller.transaction_id.to_string()));
+        let query = self.query_on_spare("mark_skipped_calls(?1, ?2, ?3, ?4)", &arguments, until);
+        query.await.map(|Answer { reason }| reason)
     }
 
     /// Stores a call's result, or deletes the attempt if `result` is `None`. Returns the result that

@@ -35,7 +35,9 @@ mod schema;
 mod sql;
 mod tables;
 
-pub use calls::{CallAttempt, CallRecordError, CallResult, CallState, ResultKind};
+pub use calls::{
+    CallAnswer, CallAttempt, CallRecordError, CallResult, CallState, Caller, ResultKind,
+};
 pub use claim::{
     BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, FreshRow,
     Hints, Limits, Next, RowClaim, Settled, Statement, StatementError, is_idle, nested,

@@ -31,7 +31,10 @@ async fn main() -> Result<(), BoxError> {
                 provider.post::<Value>("/notices", &request, &[]).await?;
                 Ok(String::new())
             };
-            once(tx, "notice", &request, call).id(reference).await
+            once(tx, "notice", &request, call)
+                .id(reference)
+                .independent()
+                .await
         });
         for result in join_all(calls).await {
             result?;

@@ -27,7 +27,7 @@ beforeEach(async () => {
 
 /** The stored result of each call by its ID, which is null while the outcome is unknown. */
 async function stored() {
-  const { rows } = await shop.pool.query('SELECT id, result FROM lambda_inbox.inbox_call');
+  const { rows } = await shop.pool.query("SELECT id, result FROM lambda_inbox.inbox_call WHERE name <> ''");
   return Object.fromEntries(rows.map(({ id, result }) => [id, result]));
 }
 

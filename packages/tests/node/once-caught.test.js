@@ -1,8 +1,9 @@
 'use strict';
 
-// Which errors of `once` a handler can catch and still commit.
+// Every error of `once` fails its message, even if the handler catches it.
 
 const assert = require('node:assert/strict');
+const { randomUUID } = require('node:crypto');
 const { test } = require('node:test');
 const { NotDone, Permanent } = require('lambda-inbox');
 const { deliver } = require('lambda-inbox/testing');
@@ -24,19 +25,19 @@ async function run(work, db = shop.pool) {
   return (await deliver(handler, orders('a')))[0];
 }
 
-test('NotDone can be caught, and an optional call can catch its own error', async () => {
-  await run((once) => once('b', failing(new NotDone())).catch(ignore));
+test('NotDone fails the message even if it is caught, but an optional call can catch its own error', async () => {
+  assert.match((await run((once) => once('b', failing(new NotDone())).catch(ignore))).reason, /inside one call.*did not act/);
   await run((once) => once('a', () => failing(new Error('reset'))().catch(ignore)));
-  assert.deepEqual(await shop.booked(), ['row', 'row']);
+  assert.deepEqual(await shop.booked(), ['row']);
 });
 
 test('a message does not commit while its call may have acted', async () => {
-  const assertFails = async (work, cause) => assert.match((await run(work)).reason, new RegExp(`inside the call.*${cause}`));
+  const assertFails = async (work, cause) => assert.match((await run(work)).reason, new RegExp(`inside one call.*${cause}`));
   await assertFails((once) => once('a', failing(new Error('reset'))).catch(ignore), 'reset');
   await ageAttempts();
   await assertFails((once) => once('a').catch(ignore), 'inboxctl calls done');
   await assertFails((once) => once('a', undefined, { check: failing(new Error('status 503')) }).catch(ignore), 'status 503');
-  await assertFails((once) => Promise.race([once('slow'), 'timed out']), '');
+  assert.match((await run((once) => Promise.race([once('slow'), 'timed out']))).reason, /stopped waiting.*inside the call/);
   assert.deepEqual([cards.charged, await shop.booked()], [['slow'], []]);
 });
 
@@ -52,10 +53,20 @@ test('a message does not commit without a call that was refused in inbox.outside
   assert.match(reason, /not in inbox.outside/);
 });
 
-test('a handler may resolve an unknown outcome itself', async () => {
-  const options = { check: () => 'sent', checkAfterSeconds: 0 };
-  await run((once) => once('a', failing(new Error('reset')), options).catch(() => once('a', undefined, options)));
-  assert.deepEqual([cards.charged, await shop.booked()], [[], ['row']]);
+test('no call starts after a caught error', async () => {
+  for (const error of [new NotDone(), new Error('reset')]) {
+    for (const options of [{}, { independent: true }]) {
+      const id = randomUUID();
+      const { reason } = await run((once) => once(id, failing(error)).catch(() => once('fallback', undefined, options)));
+      assert.match(reason, /was not made, because its message has failed.*inside one call/);
+    }
+  }
+  assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
+});
+
+test('a refusal may become a permanent error', async () => {
+  const { outcome } = await run((once) => once('a', failing(new NotDone())).catch(failing(new Permanent('no such card'))));
+  assert.equal(outcome, 'poison');
 });
 
 test('an attempt that may be running retries the message, whatever the handler makes of the error', async () => {
@@ -76,7 +87,7 @@ test('an attempt that may be running retries the message, whatever the handler m
   assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
 });
 
-test('a missing connection retries the message, unless the handler has retried the call itself', async (t) => {
+test('a missing connection retries the message, even if the handler retries the call itself', async (t) => {
   assert.match((await run((once) => once('a').catch(ignore), (await open(t, 'pg', 1)).db)).reason, /needs a free connection/);
   const { db } = await open(t, 'pg');
   const withoutConnection = (once) => {
@@ -85,5 +96,5 @@ test('a missing connection retries the message, unless the handler has retried t
   };
   assert.match((await run(withoutConnection, db)).reason, /too many clients/);
   await run((once) => withoutConnection(once).then(() => once('a')), db);
-  assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['row']]);
+  assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
 });

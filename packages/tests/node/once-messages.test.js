@@ -35,16 +35,14 @@ test("a resend gets its message's result, and another tenant makes its own call"
   assert.deepEqual(await stored(), { 'key:north#7': 'a-1', 'key:south#7': 'a-2' });
 });
 
-test('a second call without an id fails the message, unless the first has not acted', async () => {
+test('a second call without an id fails the message', async () => {
   for (const [tenant, work] of Object.entries({
     sequential: ({ once }) => once({}, charge).then(() => once({}, never).catch(ignore)),
-    concurrent: ({ once }) => Promise.allSettled([once({}, charge), once({}, never)]),
-    unknown: ({ once }) => once({}, loseAnswer).catch(() => once({}, never, { check: throttle })),
+    concurrent: ({ once }) => Promise.allSettled([once({}, never), once({}, never)]),
   })) {
-    assert.match((await send(work, { tenant })).reason, /second call.*give each call an id/);
+    assert.match((await send(work, { tenant })).reason, /second call.*give each call an id from the body/);
   }
-  assert.equal((await send(({ once }) => once({ card: 1 }, throttle).catch(() => once({ card: 2 }, charge)))).outcome, 'processed');
-  assert.equal(cards.charged.length, 4);
+  assert.deepEqual(await stored(), { 'key:sequential#7': 'a-1' });
 });
 
 test('a call with another request does not count as the retry of a postponed call', async (t) => {
@@ -67,7 +65,7 @@ test('the fingerprint is that of the canonical JSON when once is called', async 
   const request = { to: 'Zoë', note: undefined, lines: [{ sku: 'b', count: 2 }] };
   await send(({ once }) => Promise.all([once(request, charge), (request.to = 'changed')]));
   const hash = createHash('sha256').update('{"lines":[{"count":2,"sku":"b"}],"to":"Zoë"}').digest('hex');
-  const { rows } = await shop.pool.query("SELECT encode(request_hash, 'hex') AS hash FROM lambda_inbox.inbox_call");
+  const { rows } = await shop.pool.query("SELECT encode(request_hash, 'hex') AS hash FROM lambda_inbox.inbox_call WHERE name <> ''");
   assert.deepEqual(rows, [{ hash: `01${hash}` }]);
 });
 
@@ -161,7 +159,7 @@ test('each attempt is read from the operating system, so that restored snapshots
   const [openSync, readSync] = ['openSync', 'readSync'].map((name) => t.mock.method(fs, name).mock);
   for (const tenant of ['north', 'south']) await send(({ once }) => once({}, charge), { tenant });
   const read = readSync.calls.filter(({ result }) => result === 16).map((call) => call.arguments[1].toString('hex'));
-  const { rows } = await shop.pool.query('SELECT attempt FROM lambda_inbox.inbox_call ORDER BY id');
+  const { rows } = await shop.pool.query("SELECT attempt FROM lambda_inbox.inbox_call WHERE name <> '' ORDER BY id");
   assert.deepEqual(
     rows.map(({ attempt }) => attempt.replaceAll('-', '')),
     read,

@@ -27,7 +27,9 @@ def begin_request(database: Database, request_hash: str) -> str:
 def rows(database: Database, consumer: str = "payments") -> list[dict[str, object]]:
     """Returns every column that a copy must keep."""
     columns = "to_jsonb(c) - 'consumer' - 'attempt'"
-    return database.one(f"SELECT jsonb_agg({columns} ORDER BY id) FROM lambda_inbox.inbox_call c WHERE consumer = '{consumer}'")
+    return database.one(
+        f"SELECT jsonb_agg({columns} ORDER BY id) FROM lambda_inbox.inbox_call c WHERE consumer = '{consumer}' AND name <> ''"
+    )
 
 
 def load_version_32(database: Database) -> None:
@@ -47,7 +49,9 @@ class Runbooks(unittest.TestCase):
         return database
 
     def assert_has_the_calls(self, database: Database, consumer: str) -> None:
-        self.assertEqual(begin(database, consumer, "paid"), {"state": "done", "result": "ch-1", "kind": "text", "attempt": ANY})
+        self.assertEqual(
+            begin(database, consumer, "paid"), {"state": "done", "result": "ch-1", "kind": "text", "attempt": ANY, "has_caught_up": None}
+        )
         self.assertEqual(database.one(f"SELECT scope FROM lambda_inbox.inbox_call WHERE (consumer, id) = ('{consumer}', 'paid')"), "north")
         self.assertEqual(begin(database, consumer, "lost")["state"], "unknown")
 
@@ -56,7 +60,10 @@ class Runbooks(unittest.TestCase):
             self.database.connection.execute(marked("rename-copy-calls"))
         self.assert_has_the_calls(self.database, "billing")
         self.database.one(f"SELECT lambda_inbox.resolve_call('{begin(self.database, 'billing', 'lost')['attempt']}', true, 'ch-2', 'text')")
-        self.assertEqual(begin(self.database, "billing", "lost"), {"state": "done", "result": "ch-2", "kind": "text", "attempt": ANY})
+        self.assertEqual(
+            begin(self.database, "billing", "lost"),
+            {"state": "done", "result": "ch-2", "kind": "text", "attempt": ANY, "has_caught_up": None},
+        )
         self.assert_has_the_calls(self.database, "payments")
 
     def copy_calls_to(self, restored: Database) -> None:
@@ -103,6 +110,7 @@ class Runbooks(unittest.TestCase):
         consumer = self.database.one("SELECT consumer FROM lambda_inbox.inbox_call")
         self.copy_calls_to(restored)
         added = {"request_hash": None, "message_source": None, "message_id": None, "has_written": False}
+        added |= dict.fromkeys(["reached_by", "may_skip", "block_reason", "linked_id"])
         self.assertEqual(rows(restored, consumer), [row | added for row in rows(self.database, consumer)])
 
     def test_a_subscriber_gets_the_columns_that_a_migration_adds(self) -> None:
@@ -127,7 +135,8 @@ class Runbooks(unittest.TestCase):
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
         self.database.connection.execute(marked("restore-record-call"))
         self.assertEqual(
-            begin(self.database, "payments", "order-7"), {"state": "done", "result": "THE_RESULT", "kind": "text", "attempt": ANY}
+            begin(self.database, "payments", "order-7"),
+            {"state": "done", "result": "THE_RESULT", "kind": "text", "attempt": ANY, "has_caught_up": None},
         )
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:

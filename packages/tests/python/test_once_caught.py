@@ -1,4 +1,4 @@
-"""Which errors of `once` a handler can catch and still commit."""
+"""Every error of `once` fails its message, even if the handler catches it."""
 
 import asyncio
 from contextlib import suppress
@@ -19,12 +19,29 @@ async def best_effort(context, instead=None):
 
 
 class Caught(Calling):
-    def test_not_done_can_be_caught(self):
-        async def work(context):
-            with self.assertRaises(RuntimeError):
-                await context.once(raising(NotDone()))
+    def test_no_call_starts_after_a_caught_error(self):
+        async def work(context, error):
+            with suppress(Exception):
+                await context.once(raising(error))
+            for options in {}, {"id": "fallback"}, {"id": "fallback", "independent": True}:
+                with self.assertRaisesRegex(RuntimeError, "was not made.*inside one call"):
+                    await context.once(**options)
 
-        self.for_each(BOTH_KINDS, lambda name: self.assert_ends(self.send(self.function(name, work)), "processed"))
+        def test(case):
+            name, error = case
+            self.assert_ends(self.send(self.function(name, partial(work, error=error))), "failed", "continued without a call's result")
+            self.assertEqual(self.charges, [])
+
+        self.for_each([(name, error) for name in BOTH_KINDS for error in (NotDone(), OSError())], test)
+
+    def test_a_refusal_may_become_a_permanent_error(self):
+        async def work(context):
+            try:
+                await context.once(raising(NotDone()))
+            except RuntimeError:
+                raise Permanent("no such card") from None
+
+        self.assert_ends(self.send(self.function("connect", work)), "poison", "no such card")
 
     def test_a_message_does_not_commit_while_its_call_may_have_acted(self):
         async def work(context, **options):
@@ -34,7 +51,7 @@ class Caught(Calling):
 
         def test(name):
             for options, cause in ({}, "reset"), ({}, "inboxctl calls done"), ({"check": raising(OSError("status 503"))}, "status 503"):
-                self.assert_ends(self.send(self.function(name, partial(work, **options))), "failed", f"inside the call.*{cause}")
+                self.assert_ends(self.send(self.function(name, partial(work, **options))), "failed", f"inside one call.*{cause}")
                 self.age_attempts()
             self.assertEqual(self.effects(), [])
 
@@ -70,13 +87,3 @@ class Caught(Calling):
 
     def test_a_missing_connection_retries_the_message(self):
         self.assert_ends(self.send(self.function(self.client("psycopg", size=1), best_effort)), "failed", "needs a spare connection")
-
-    def test_a_handler_may_retry_a_postponed_call_itself(self):
-        async def work(context):
-            with suppress(RuntimeError):
-                await context.once()
-            await context.once(check=raising(NotDone()), check_after_seconds=0)
-
-        self.run_call("connect", "1", raising(OSError()))
-        self.assert_ends(self.send(self.function("connect", work)), "processed")
-        self.assertEqual(self.charges, ["1"])

@@ -1,4 +1,4 @@
-"""While a failed `once` waits for the running calls of an asynchronous handler, no other call starts."""
+"""While a failed `once` waits for the running calls of an asynchronous handler, no independent call starts."""
 
 import asyncio
 from contextlib import suppress
@@ -10,14 +10,25 @@ from python.calling import Calling, raising
 from lambda_inbox import NotDone  # isort: skip
 from lambda_inbox._core.clients.watch.run import current_run  # isort: skip
 
+CAUGHT = "continued without a call's result.*did not act"
+
 
 async def until_a_failure_waits():
-    while not current_run().failed_calls:
+    while not current_run().calls.failed:
         await asyncio.sleep(0)
 
 
 class Concurrent(Calling):
-    def run_during_failure(self, during, then, outcome="processed"):
+    def function(self, client, work, **options):
+        """All calls are independent, because no other call starts after a failure at all."""
+
+        def with_independent_calls(context):
+            context.once = partial(context.once, independent=True)
+            return work(context)
+
+        return super().function(client, with_independent_calls, **options)
+
+    def run_during_failure(self, during, then):
         """Starts a slow call and a refused one. The slow call ends after `during` has started some work, which `then` gets."""
 
         async def work(context):
@@ -41,7 +52,7 @@ class Concurrent(Calling):
             await running
             await then(later)
 
-        self.assert_ends(self.send(self.function("async connect", work)), outcome)
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", CAUGHT)
 
     async def start_later_call(self, context):
         await until_a_failure_waits()
@@ -53,7 +64,7 @@ class Concurrent(Calling):
             with suppress(asyncio.CancelledError):
                 await later
 
-        self.run_during_failure(self.start_later_call, cancel, outcome="failed")
+        self.run_during_failure(self.start_later_call, cancel)
         self.assertEqual(self.charges, ["inner 1", "inner 2", "slow"])
         self.assertCountEqual(self.stored(), self.charges)
 
@@ -114,7 +125,8 @@ class Concurrent(Calling):
                 await context.once(raising(NotDone()))
             await context.once()
 
-        self.assert_ends(self.send(self.function("async connect", work)), "processed")
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", CAUGHT)
+        self.assertEqual(self.charges, ["1"])
 
     def test_a_task_that_keeps_failing_does_not_hold_back_the_call_that_it_waits_for(self):
         async def work(context):
@@ -132,13 +144,14 @@ class Concurrent(Calling):
             has_failed = asyncio.Event()
             await asyncio.gather(retry(), top_up())
 
-        self.assert_ends(self.send(self.function("async connect", work)), "processed")
+        self.assert_ends(self.send(self.function("async connect", work)), "failed", CAUGHT)
+        self.assertEqual(self.charges, ["1"])
 
     def test_a_running_call_gets_the_token_that_another_task_requests_during_the_wait(self):
         async def work(context):
             async def log_in():
                 await until_a_failure_waits()
-                return await context.inbox.once("log in", {}, partial(self.charge, "token"), id="token")
+                return await context.inbox.once("log in", {}, partial(self.charge, "token"), id="token", independent=True)
 
             async def pay():
                 has_started.set()

@@ -11,7 +11,7 @@ from functools import partial
 from python.calling import BOTH_KINDS, Calling, raising
 from support import record
 
-from lambda_inbox import JsonPointer, NotDone  # isort: skip
+from lambda_inbox import JsonPointer  # isort: skip
 from lambda_inbox._core.ground.driver import _value  # isort: skip
 
 never = raising(AssertionError("neither a call nor a check may run"))
@@ -40,7 +40,9 @@ class DefaultId(Calling):
             for hotel, outcome in ("ritz", "failed"), ("ritz", "processed"), ("savoy", "processed"):
                 self.assert_ends(self.deliver(name, work, booking(hotel=hotel), key=JsonPointer("/id", scope_at="/hotel")), outcome)
             self.assertEqual((self.charges, self.effects()), (["ritz", "savoy"], ["ch-ritz", "ch-savoy"]))
-            rows = self.sql("SELECT id, message_source, message_id, scope FROM lambda_inbox.inbox_call ORDER BY 1").fetchall()
+            rows = self.sql(
+                "SELECT id, message_source, message_id, scope FROM lambda_inbox.inbox_call WHERE name <> '' ORDER BY 1"
+            ).fetchall()
             self.assertEqual(rows, [(f"key:{hotel}#b-1", hotel, "b-1", None) for hotel in self.charges])
 
         faults = []
@@ -66,35 +68,20 @@ class DefaultId(Calling):
             await asyncio.gather(*(reserve(context, partial(self.charge, room)) for room in "12"), return_exceptions=True)
 
         def test(case):
-            self.assert_ends(self.deliver(*case), "failed", "give each call an id")
-            self.assertEqual(self.charges, ["1"])
+            name, work, charges = case
+            self.assert_ends(self.deliver(name, work), "failed", "give each call an id from the body")
+            self.assertEqual(self.charges, charges)
 
-        self.for_each([("connect", in_turn), ("async connect", in_turn), ("async connect", together)], test)
+        self.for_each([("connect", in_turn, ["1"]), ("async connect", in_turn, ["1"]), ("async connect", together, [])], test)
 
-    def test_a_call_may_follow_one_that_did_not_act_and_a_rerun_is_a_new_attempt(self):
-        async def work(context):
-            with suppress(RuntimeError):
-                await reserve(context, raising(NotDone()), {"nights": 9})
-            await reserve(context, self.charge)
-
+    def test_a_rerun_is_not_a_second_call(self):
         async def deadlocks(context):
             await reserve(context, self.charge)
             await context.sql(queries.pop(0))
 
         queries = ["DO $$ BEGIN RAISE deadlock_detected; END $$", "SELECT 1"]
-        self.assert_ends(self.deliver("connect", work), "processed")
         self.assert_ends(self.deliver("connect", deadlocks, booking("b-2")), "processed")
-        self.assertEqual((self.charges, queries), (["1", "1"], []))
-
-    def test_only_the_same_request_may_follow_a_postponed_call(self):
-        async def work(context, second):
-            with suppress(RuntimeError):
-                await reserve(context, never)
-            await reserve(context, self.charge, second, check=raising(NotDone()), check_after_seconds=0)
-
-        self.deliver("connect", lambda context: reserve(context, raising(OSError()), check_after_seconds=0))
-        self.assert_ends(self.deliver("connect", partial(work, second={"nights": 3})), "failed", "may be running")
-        self.assert_ends(self.deliver("connect", partial(work, second={"nights": 2})), "processed")
+        self.assertEqual((self.charges, queries), (["1"], []))
 
     def test_no_fallback_is_called_after_the_message_has_failed(self):
         async def work(context):
@@ -110,7 +97,7 @@ class DefaultId(Calling):
         for id in "12":
             random.seed(5)
             self.run_call("connect", id, self.charge)
-        self.assertEqual(self.sql("SELECT count(DISTINCT attempt) FROM lambda_inbox.inbox_call").fetchone(), (2,))
+        self.assertEqual(self.sql("SELECT count(DISTINCT attempt) FROM lambda_inbox.inbox_call WHERE name <> ''").fetchone(), (2,))
 
 
 class Requests(Calling):
@@ -122,7 +109,7 @@ class Requests(Calling):
         seen = self.run_call("connect", 1, request.clear, request=request)
         self.assertNotIn("secret", seen.log)
         expected = b"\1" + hashlib.sha256('{"in":"€","secret":[1,null]}'.encode()).digest()
-        self.assertEqual(self.sql("SELECT request_hash FROM lambda_inbox.inbox_call").fetchone(), (expected,))
+        self.assertEqual(self.sql("SELECT request_hash FROM lambda_inbox.inbox_call WHERE name <> ''").fetchone(), (expected,))
         self.assert_ends(self.run_call("connect", 1, never, request={"in": "€", "secret": [1, None]}), "processed")
 
     def test_another_request_fails_before_any_call_or_check_until_an_operator_accepts_the_result(self):

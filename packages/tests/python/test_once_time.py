@@ -252,7 +252,7 @@ class Time(Calling):
         function = self.function("connect", work)
         # A wait for the thread would use up the invocation's time.
         with mock.patch("time.sleep", still_clock.advance), mock.patch("lambda_inbox._core.postgres.calls.end_process") as end_process:
-            self.assert_ends(self.send(function), "processed")
+            self.assert_ends(self.send(function), "failed", "did not act")
         end_process.assert_not_called()
 
     def test_a_stop_at_any_point_repeats_no_call_and_loses_an_outcome_only_around_the_call(self):

@@ -100,7 +100,7 @@ class Statements(Writing):
         def test(case):
             name, then = case
             self.run_call(name, "1", raising(OSError()))
-            [(attempt,)] = self.sql("SELECT attempt FROM lambda_inbox.inbox_call")
+            [(attempt,)] = self.sql("SELECT attempt FROM lambda_inbox.inbox_call WHERE name <> ''")
             self.assert_ends(self.deliver(name, lambda context: context.write("a"), then, as_check=True), "poison", f"accept {attempt}")
             self.assertEqual((self.charges, self.stored(), self.written()), ([], {"1": None}, ["1"]))
 

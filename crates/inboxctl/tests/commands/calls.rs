@@ -30,7 +30,9 @@ impl World {
     async fn redeliver_order(&self) -> Value {
         let attempt = "0197a1c2-6c2e-7d41-9c1a-222222222222";
         let mut state = self.begin_charge("payments", "order-7", attempt, 0.0).await;
-        state.as_object_mut().unwrap().remove("attempt");
+        for field in ["attempt", "has_caught_up"] {
+            state.as_object_mut().unwrap().remove(field);
+        }
         state
     }
 
@@ -100,7 +102,7 @@ async fn the_list_puts_running_calls_last_and_says_if_it_is_cut_off() {
     let none = world.line("calls --consumer stock").good();
     assert_eq!(
         none,
-        "No call of the consumer \"stock\" has an unknown outcome.\n"
+        "No call of the consumer \"stock\" has an unknown outcome or blocks a message.\n"
     );
 }
 
@@ -620,4 +622,59 @@ async fn an_older_function_must_be_upgraded_for_accept_and_for_several_attempts(
         .failed(3);
         assert!(said.contains("shop is older than inboxctl"), "{said}");
     }
+}
+
+#[tokio::test]
+async fn the_list_says_why_each_call_blocks_its_message_until_it_is_accepted() {
+    let world = World::migrated().await;
+    let mut connection = world.database.connect().await.unwrap();
+    for (name, attempt, message) in [
+        ("charge", ENDED, "order-9"),
+        ("mail", RUNNING, "order-8"),
+        ("label", MISSING, "order-7"),
+    ] {
+        let sql = "SELECT lambda_inbox.end_call('payments', $1, NULL, $2::uuid, 'ok', 'text', NULL, 'a', 'order', $3, $1 = 'mail')";
+        let end = sqlx::query(sql).bind(name).bind(attempt).bind(message);
+        end.execute(&mut connection).await.unwrap();
+    }
+    assert_eq!(world.begin_request("charge", ENDED, "b").await, "refused");
+    let skip = "SELECT lambda_inbox.mark_skipped_calls('payments', 'order', 'order-7', NULL)";
+    sqlx::query(skip).execute(&mut connection).await.unwrap();
+
+    let list = world.line("calls").good();
+    for (attempt, reason) in [(ENDED, "changed"), (RUNNING, "wrote"), (MISSING, "skipped")] {
+        let is_listed = |line: &str| line.starts_with(attempt) && line.ends_with(reason);
+        assert!(list.lines().any(is_listed), "{list}");
+    }
+    assert!(!world.line("status").good().contains("unknown outcome"));
+    let preview = world
+        .line(&format!("calls accept {MISSING} --dry-run"))
+        .good();
+    assert!(preview.contains("may make NEW calls"), "{preview}");
+    let upper = ENDED.to_uppercase();
+    world
+        .line(&format!("calls accept {upper} {RUNNING} {MISSING} --yes"))
+        .good();
+    assert!(world.line("calls").good().starts_with("No call"));
+}
+
+#[tokio::test]
+async fn only_replace_undoes_a_finished_call() {
+    let world = world().await;
+    world
+        .line(&format!("calls done {ENDED} --result ch_1 --yes"))
+        .good();
+    let refused = world
+        .line(&format!("calls not-done {ENDED} --yes"))
+        .failed(3);
+    assert!(refused.contains("not-done --replace"), "{refused}");
+    let preview = world
+        .line(&format!("calls not-done {ENDED} --replace --dry-run"))
+        .good();
+    assert!(preview.contains("DELETED"), "{preview}");
+    assert_eq!(world.redeliver_order().await["state"], "done");
+    world
+        .line(&format!("calls not-done {ENDED} --replace --yes"))
+        .good();
+    assert_eq!(world.redeliver_order().await["state"], "call");
 }

@@ -277,8 +277,9 @@ impl Connection {
                 let mut sql = format!("{}; {cap_timeout}", begin_at_sql(level));
                 if !self.shared.isolation.allows_late_locks {
                     // Nothing releases the advisory locks that others have left in this session.
+                    // This extends the timeout's SELECT, because another statement would cost more.
                     let schema = table.schema.quoted();
-                    sql += &format!("; SELECT WHERE NOT {schema}.watch_locks(false)");
+                    sql += &format!(" OR NOT {schema}.watch_locks(false)");
                 }
                 for (name, value) in [
                     ("lock_timeout", milliseconds(limits.claim_wait)),

@@ -122,6 +122,7 @@ pub struct Claim {
     /// The id of the transaction that inserted the keys, which [`Claim::settle`] verifies before it
     /// commits.
     transaction_id: TransactionId,
+    has_earlier_calls: bool,
 }
 
 impl Connection {
@@ -210,10 +211,13 @@ impl Transaction {
                 claim_or_connection,
             });
         };
-        match read_transaction_id(row) {
-            Ok(id) => Ok(ClaimResult {
+        match read_transaction_id(row).and_then(|id| Ok((id, row.try_get("has_earlier_calls")?))) {
+            Ok((id, has_earlier_calls)) => Ok(ClaimResult {
                 rows: vec![RowClaim::Won],
-                claim_or_connection: ClaimOrConnection::Claim(Claim::new(self.connection, id)),
+                claim_or_connection: ClaimOrConnection::Claim(Claim {
+                    has_earlier_calls,
+                    ..Claim::new(self.connection, id)
+                }),
             }),
             Err(error) => {
                 let error = StoreError::new(Stage::Claim, error);
@@ -230,7 +234,19 @@ impl Claim {
         Self {
             connection,
             transaction_id,
+            has_earlier_calls: false,
         }
+    }
+
+    /// Returns the transaction's id, which identifies this run of the handler to its calls.
+    pub fn transaction_id(&self) -> u64 {
+        self.transaction_id.0
+    }
+
+    /// Returns whether an earlier attempt has made calls that this one must reach. It is false for a
+    /// claim of several keys.
+    pub fn has_earlier_calls(&self) -> bool {
+        self.has_earlier_calls
     }
 
     /// Returns the connection for the handler's statements. If the handler calls sqlx's `begin()`

@@ -14,7 +14,7 @@ use sqlx::query::Query;
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
 
-/// A call that has no result, so the service may or may not have acted.
+/// A call that needs an operator, usually because it has no result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UnknownCall {
@@ -34,33 +34,63 @@ pub struct UnknownCall {
     pub message_source: Option<String>,
     /// The ID in that key, or `None` if the record doesn't name its message.
     pub message_id: Option<String>,
+    /// Why the call blocks its message: `unknown`, `changed`, `wrote` or `skipped`. It is `None` if
+    /// the call doesn't, or if an older operate function has answered.
+    pub reason: Option<String>,
 }
 
-/// Returns up to `limit` calls, and whether there are more. `consumer` and `attempt` are filters.
-pub async fn unknown_calls(
+impl UnknownCall {
+    /// Returns whether a listed call has no result.
+    pub fn is_unknown(&self) -> bool {
+        matches!(self.reason.as_deref(), None | Some("unknown"))
+    }
+}
+
+/// Returns up to `limit` calls that block a message, and whether there are more. Those with an
+/// unknown outcome come first, and those that may still be running come last.
+pub async fn blocking_calls(
     connection: &mut PgConnection,
     schema: &Schema,
     consumer: Option<&str>,
-    attempt: Option<&str>,
     limit: u32,
     timeout: Duration,
 ) -> sqlx::Result<(Vec<UnknownCall>, bool)> {
+    let mut calls = unknown_calls(connection, schema, consumer, None, timeout).await?;
     let sql = format!(
-        "SELECT attempt, consumer, name, id, message_source, message_id, {} AS started_at, \
-           CASE WHEN running_until > clock_timestamp() THEN {} END AS running_until \
-         FROM {}.unknown_calls(?1, ?2, {COUNT_MAX} + 1)",
+        "SELECT attempt, consumer, name, id, message_source, message_id, {} AS started_at, reason \
+         FROM {}.blocking_calls(?1, {COUNT_MAX} + 1)",
         format_utc_sql("started_at"),
-        format_utc_sql("running_until"),
         schema.quoted()
     );
-    let arguments = Arguments::default().text(consumer).text(attempt);
-    let mut calls: Vec<UnknownCall> = query_rows(connection, timeout, sql, &arguments).await?;
+    let arguments = Arguments::default().text(consumer);
+    let finished: Vec<UnknownCall> = query_rows(connection, timeout, sql, &arguments).await?;
+    calls.extend(finished);
     // A busy consumer's running calls must not push another consumer's calls off the list.
     calls.sort_by_key(|call| call.running_until.is_some());
     let total = calls.len();
     calls.truncate(limit.clamp(1, COUNT_MAX as u32) as usize);
     let has_more = total > calls.len();
     Ok((calls, has_more))
+}
+
+/// Returns the calls that have no result. `consumer` and `attempt` are filters.
+pub async fn unknown_calls(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    consumer: Option<&str>,
+    attempt: Option<&str>,
+    timeout: Duration,
+) -> sqlx::Result<Vec<UnknownCall>> {
+    let sql = format!(
+        "SELECT attempt, consumer, name, id, message_source, message_id, {} AS started_at, \
+           CASE WHEN running_until > clock_timestamp() THEN {} END AS running_until, 'unknown' AS reason \
+         FROM {}.unknown_calls(?1, ?2, {COUNT_MAX} + 1)",
+        format_utc_sql("started_at"),
+        format_utc_sql("running_until"),
+        schema.quoted()
+    );
+    let arguments = Arguments::default().text(consumer).text(attempt);
+    query_rows(connection, timeout, sql, &arguments).await
 }
 
 /// Stores an attempt's result, or deletes the attempt if `result` is `None`. A dry run fails for
@@ -128,9 +158,9 @@ pub async fn replace_result(
     change_calls(connection, query, is_dry_run, timeout).await
 }
 
-/// Lets retries use the result of a call whose request has changed or that has written, and returns
-/// the calls that were changed. This scans the whole table. A dry run is rolled back.
-pub async fn accept_call(
+/// Deletes a call that has a result, and returns it. This scans the whole table. A dry run is
+/// rolled back.
+pub async fn undo_call(
     connection: &mut PgConnection,
     schema: &Schema,
     attempt: &str,
@@ -138,14 +168,25 @@ pub async fn accept_call(
     is_dry_run: bool,
     timeout: Duration,
 ) -> sqlx::Result<Vec<UnknownCall>> {
-    let query = changed_calls_query(schema, "accept_call($1::uuid, $2)");
-    change_calls(
-        connection,
-        query.bind(attempt).bind(consumer),
-        is_dry_run,
-        timeout,
-    )
-    .await
+    let query = changed_calls_query(schema, "undo_call($1::uuid, $2)");
+    let query = query.bind(attempt).bind(consumer);
+    change_calls(connection, query, is_dry_run, timeout).await
+}
+
+/// Unblocks the messages of calls that were skipped, have changed or have written, and returns those
+/// calls. Attempts without a result are left out. This scans the whole table once. A dry run is
+/// rolled back.
+pub async fn accept_calls(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    attempts: &[&str],
+    consumer: Option<&str>,
+    is_dry_run: bool,
+    timeout: Duration,
+) -> sqlx::Result<Vec<UnknownCall>> {
+    let query = changed_calls_query(schema, "accept_calls($1::uuid[], $2)");
+    let query = query.bind(attempts).bind(consumer);
+    change_calls(connection, query, is_dry_run, timeout).await
 }
 
 /// Returns a query for the rows of `function`, each as the JSON of an [`UnknownCall`].

@@ -5,7 +5,7 @@
 //! transactions, generally with a statement timeout. To stay fast on large tables, they use an
 //! index or read a bounded number of rows.
 //!
-//! Only [`forget()`], [`change_parked`], [`resolve_call`], [`replace_result`] and [`accept_call`]
+//! Only [`forget()`], [`change_parked`], [`resolve_call`], [`replace_result`], [`undo_call`] and [`accept_calls`]
 //! change data. Only [`examine()`] reads every schema version. Call [`start_session`] before the
 //! other queries.
 
@@ -32,7 +32,10 @@ mod sql;
 mod status;
 
 pub use by_id::ProcessedKey;
-pub use calls::{NewResult, UnknownCall, accept_call, replace_result, resolve_call, unknown_calls};
+pub use calls::{
+    NewResult, UnknownCall, accept_calls, blocking_calls, replace_result, resolve_call, undo_call,
+    unknown_calls,
+};
 pub use consumer::{readers_of, safe_age};
 pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,

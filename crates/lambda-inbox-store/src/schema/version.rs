@@ -7,10 +7,10 @@
 use super::Schema;
 
 /// The oldest schema version that this release works with.
-pub const SCHEMA_VERSION_MIN: i64 = 36;
+pub const SCHEMA_VERSION_MIN: i64 = 37;
 
 /// A function that the migration to [`SCHEMA_VERSION_MIN`] creates.
-const NEWEST_FUNCTION: &str = "begin_prune";
+const NEWEST_FUNCTION: &str = "prove_without_calls";
 
 impl Schema {
     /// Returns an SQL condition that is true if the schema has [`SCHEMA_VERSION_MIN`] or later.

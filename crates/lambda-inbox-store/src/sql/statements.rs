@@ -45,6 +45,9 @@ impl Statements {
 /// resets it to the session's default, or to [`HANDLER_LOCK_TIMEOUT`] if there is none. If no row
 /// is inserted, no handler runs, and the settings end with the transaction.
 ///
+/// It looks for the message's calls here and not in the proof, because a handler may switch to a
+/// role that cannot use the inbox's schema.
+///
 /// The claim needs a `lock_timeout` because a wait on a unique index has no NOWAIT option. An
 /// advisory lock could fail immediately, but two keys with the same hash would then block each
 /// other.
@@ -67,11 +70,18 @@ fn claim(table: &Table) -> PreparedStatement {
         ),
         Profile::Pooled => (String::new(), String::new()),
     };
+    let schema = table.schema.quoted();
+    // Inlining this function only pays off if the plan is kept.
+    let shortcut = match table.profile {
+        Profile::Direct => format!("{schema}.may_have_calls(consumer) IS NOT FALSE AND "),
+        Profile::Pooled => String::new(),
+    };
     let sql = format!(
         "INSERT INTO {inbox} (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id) \
          SELECT ?1, ?2, ?3, {}, ?5, ?6, ?7{timeouts} \
          ON CONFLICT ({conflict_target}) DO NOTHING \
-         RETURNING pg_current_xact_id_if_assigned()::text AS transaction_id{reset_for_handler}",
+         RETURNING pg_current_xact_id_if_assigned()::text AS transaction_id, \
+           {shortcut}{schema}.has_earlier_calls(consumer, source, message_id) AS has_earlier_calls{reset_for_handler}",
         timestamp_sql("?4")
     );
     PreparedStatement {

@@ -11,7 +11,7 @@ const FIRST: &str = "00000000-0000-4000-8000-000000000001";
 const SECOND: &str = "00000000-0000-4000-8000-000000000002";
 
 /// Calls a function, and returns its result or the SQLSTATE of its error.
-async fn call(connection: &mut PgConnection, function: &str) -> String {
+pub(crate) async fn call(connection: &mut PgConnection, function: &str) -> String {
     let sql =
         format!("SELECT coalesce(min(result::text), '') FROM lambda_inbox.{function} AS result");
     match sqlx::raw_sql(AssertSqlSafe(sql))
@@ -80,7 +80,7 @@ async fn add(world: &mut World, consumer: &str, id: &str, days_unused: Option<u3
 
 async fn ids(world: &mut World) -> Vec<String> {
     world
-        .texts("SELECT id FROM lambda_inbox.inbox_call ORDER BY id")
+        .texts("SELECT id FROM lambda_inbox.inbox_call WHERE name <> '' ORDER BY id")
         .await
 }
 
@@ -113,6 +113,12 @@ async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
             (format!("resolve_call('{FIRST}', false)"), may_operate),
             (format!("replace_result('{FIRST}', 'ch_1')"), may_operate),
             (format!("accept_call('{FIRST}')"), may_operate),
+            (format!("undo_call('{FIRST}')"), may_operate),
+            ("blocking_calls()".to_owned(), may_operate),
+            (
+                "mark_skipped_calls('shop', 'order', '7', NULL)".to_owned(),
+                may_record,
+            ),
             ("calls_of_message('7', 10)".to_owned(), may_operate),
         ] {
             let is_denied = call(connection, &function).await == "42501";
@@ -520,6 +526,13 @@ async fn no_function_reads_more_because_the_table_has_grown() {
         begin_request(FIRST, "'a'"),
         end_request("NULL", "'a'", true),
         end_request("'ok'", "'a'", false),
+        format!(
+            "begin_call('shop', 'charge', 'linked', '{FIRST}', 0, NULL, {})",
+            of_message("'a'")
+        ),
+        "find_earlier_calls('shop', 'order', '7')".to_owned(),
+        "mark_skipped_calls('shop', 'order', '7', NULL)".to_owned(),
+        "blocking_calls(NULL, 100)".to_owned(),
         "calls_of_message('7', 100)".to_owned(),
         "unknown_calls(NULL, NULL, 100)".to_owned(),
         "unknown_calls('shop', NULL, 100)".to_owned(),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod call_retries;
 mod calls;
 mod connecting;
 mod dumps;

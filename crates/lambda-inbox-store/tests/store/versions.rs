@@ -20,8 +20,8 @@ const HASHES: &[(i64, &str)] = &[
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
     (
-        36,
-        "8e31f55d50d5a97d8dc23995ef6c0f184f04f542e707806580a9637ec3629d76",
+        37,
+        "4458dbb212834ff5983860d3b183f4322122c7820b909df3e8ed2fc499bf9a34",
     ),
 ];
 

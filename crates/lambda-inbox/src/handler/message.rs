@@ -127,8 +127,8 @@ impl<T> Message<T> {
     /// to this consumer.
     ///
     /// With the default key, a redrive from the dead-letter queue changes the UUID, because it
-    /// changes the MessageId. If the remote service moves money, use a key that the producer
-    /// assigns, and check how long the service remembers idempotency keys.
+    /// changes the MessageId. Send it inside [`once`](crate::once()), unless the service never
+    /// forgets a key. A message's further calls each add a suffix to it.
     pub fn idempotency_key(&self) -> String {
         idempotency_key(&self.entry).to_string()
     }

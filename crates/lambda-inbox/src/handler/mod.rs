@@ -64,8 +64,8 @@ use std::future::Future;
 /// SET, because other clients share the session.
 ///
 /// Effects outside of the transaction, such as HTTP requests and writes on other connections,
-/// happen at least once. Pass the message's [`idempotency_key`](Message::idempotency_key) to remote
-/// services, or call a service that has no such keys through [`once`](crate::once()). If the inbox
+/// happen at least once. Call remote services through [`once`](crate::once()), even if you pass
+/// them the message's [`idempotency_key`](Message::idempotency_key). If the inbox
 /// [detects](crate::second_pool_layer) a write on another sqlx connection, it fails all later
 /// messages, so wrap a deliberate write in [`outside`](crate::outside).
 ///

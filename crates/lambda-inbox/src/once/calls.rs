@@ -14,17 +14,18 @@
 //! used. Its shared borrow only keeps a call from writing, and still allows concurrent calls.
 
 use super::error::{OnceError, label};
-use super::request::{DROPPED, Prepared};
+use super::progress::{INSIDE_ONE_CALL, NOT_REACHED, Progress};
+use super::request::{DROPPED, Prepared, inside_call};
 use super::result::Format;
 use crate::batch::Batch;
 use crate::batch::timekeeper::{Timekeeper, Turn};
-use crate::handler::{BulkError, HandlerError, RetryAdvice};
-use crate::settings::Settings;
+use crate::handler::{BulkError, RetryAdvice};
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{CallAttempt, CallRecordError, CallResult, CallState, Key, Store};
-use std::collections::{BTreeMap, BTreeSet};
+use lambda_inbox_store::{
+    CallAttempt, CallRecordError, CallResult, CallState, Caller, Claim, Store,
+};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,9 +42,10 @@ const NEEDS_KEY: &str = "the message's key changes if the producer sends it agai
     the call an `.id(..)` from the body";
 
 const NEEDS_ID: &str = "the message has already made a call with this name: give each call an \
-    `.id(..)`";
+    `.id(..)` from the body";
 
-const SHARED_WITHOUT_ID: &str = "`.shared()` only applies to a call with an ID: add `.id(..)`";
+const SHARED_WITHOUT_ID: &str = "`.shared()` only applies to a call with an ID: add an `.id(..)` \
+    from the body";
 
 const NOT_STORED: &str = "was made, but its result cannot be stored and read back as text or JSON \
     of at most 256 KiB: return only the fields that you need, or `()` from once_json";
@@ -51,41 +53,35 @@ const NOT_STORED: &str = "was made, but its result cannot be stored and read bac
 const OTHER_RESULT: &str = "a call already has a different result, so the service may have acted \
     twice: check the delay before a check, and any resolution by an operator";
 
-const IGNORED_ERROR: &str = "the handler continued without a call's result, so nothing was stored: \
-    return the error of once, or if the call is optional, handle its errors inside the call";
+/// While a new call waits for the earlier ones, the handler may be idle for this long for each
+/// receive, up to the maximum. The wait grows so that a handler whose concurrent work is slow needs
+/// no operator.
+const IDLE_PER_RECEIVE: Duration = Duration::from_millis(250);
+const IDLE_MAX: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An attempt with its result, or with `None` if the service has not acted on it.
 type KnownOutcome = (CallAttempt, Option<CallResult>);
 
-/// A call's name, ID and request hash. The hash tells apart two calls without an ID.
-type CallKey = (String, Option<String>, Vec<u8>);
-
 /// The calls that a handler makes during one run.
 pub(crate) struct Calls {
     store: Store,
-    settings: Arc<Settings>,
     timekeeper: Arc<Timekeeper>,
     turn: Turn,
     /// The time at which to stop waiting for the database.
     until: Instant,
-    /// The message's key, or `None` in a bulk handler.
-    message: Option<Key>,
+    /// It is `None` in a bulk handler.
+    caller: Option<Caller>,
+    has_earlier_calls: bool,
+    receive_count: u32,
     detects_resends: bool,
     /// The scope that owns the calls that have an ID, unless they are shared.
     scope: Option<String>,
-    /// The names of the calls without an ID, except those that have certainly not acted.
-    used_names: Mutex<BTreeSet<String>>,
-    /// The first reason why the message must fail permanently, whatever the handler returns.
-    refusal: OnceLock<String>,
+    progress: Mutex<Progress>,
     running_count: AtomicUsize,
     /// The outcomes that this process knows, but the table may not. A handler's future can be
     /// dropped at any await, so [`Calls::finish`] records them afterwards.
     unrecorded: Mutex<Vec<KnownOutcome>>,
-    /// The reason for each call that was left for a later delivery.
-    postponed: Mutex<BTreeMap<CallKey, String>>,
-    /// The same for each call on which the service may have acted, but whose result the handler
-    /// has not received.
-    unresolved: Mutex<BTreeMap<CallKey, String>>,
 }
 
 impl Calls {
@@ -93,25 +89,28 @@ impl Calls {
     pub(crate) fn new(
         store: Store,
         batch: &Batch,
+        claim: &Claim,
         turn: Turn,
         position: Option<usize>,
     ) -> Arc<Self> {
         let record = position.map(|position| &batch.records[position]);
         Arc::new(Self {
             store,
-            settings: Arc::clone(&batch.settings),
             timekeeper: Arc::clone(&batch.timekeeper),
             turn,
             until: batch.deadline.settle_until(),
-            message: record.map(|record| record.entry().key.clone()),
+            caller: record.map(|record| Caller {
+                consumer: batch.settings.consumer.clone(),
+                message: record.entry().key.clone(),
+                transaction_id: claim.transaction_id(),
+            }),
+            has_earlier_calls: claim.has_earlier_calls(),
+            receive_count: record.map_or(1, |record| record.receive_count),
             detects_resends: record.is_some_and(|record| record.detects_resends),
             scope: record.and_then(|record| record.call_scope.clone()),
-            used_names: Mutex::default(),
-            refusal: OnceLock::new(),
+            progress: Mutex::default(),
             running_count: AtomicUsize::new(0),
             unrecorded: Mutex::default(),
-            postponed: Mutex::default(),
-            unresolved: Mutex::default(),
         })
     }
 
@@ -120,26 +119,26 @@ impl Calls {
         CALLS.scope(self, handler)
     }
 
-    /// Returns the handler's result, unless it would lose a postponed or refused call, or commit
-    /// without the result of a call on which the service may have acted.
-    pub(crate) fn retry_if_unfinished(
+    /// Returns the handler's result, unless a call has failed, or the run has skipped an earlier one.
+    pub(crate) async fn fail_if_incomplete(
         &self,
         result: Result<(), BulkError>,
     ) -> Result<(), BulkError> {
-        let is_retried = matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent());
-        if !is_retried && let Some((_, reason)) = lock(&self.postponed).pop_first() {
-            return Err(BulkError::Whole(reason.into()));
-        }
-        if let Some(reason) = self.refusal.get() {
-            return Err(BulkError::Whole(HandlerError::permanent(reason.clone())));
-        }
-        result?;
-        match lock(&self.unresolved).pop_first() {
-            Some((_, reason)) => Err(BulkError::Whole(
-                format!("{IGNORED_ERROR}; {reason}").into(),
-            )),
-            None => Ok(()),
-        }
+        let (result, has_skipped) = {
+            let progress = lock(&self.progress);
+            let result = progress.restore_error(result);
+            let has_caught_up = progress.has_caught_up.unwrap_or(!self.has_earlier_calls);
+            let has_skipped = progress.has_skipped || (result.is_ok() && !has_caught_up);
+            (result, has_skipped)
+        };
+        let Some(caller) = self.caller.as_ref().filter(|_| has_skipped) else {
+            return result;
+        };
+        let _running = Running::new(self);
+        // The future is boxed because it is large, and most handlers never need it.
+        let marked = Box::pin(self.store.mark_skipped_calls(caller, self.until)).await;
+        let reason = marked.ok().flatten().unwrap_or_else(|| NOT_REACHED.into());
+        Err(BulkError::Whole(reason.into()))
     }
 
     /// Returns whether a call is in progress, so that stopping the handler would leave its outcome
@@ -189,45 +188,56 @@ impl Calls {
     /// Returns the call's stored result, or makes the call if that is safe.
     pub(super) async fn run<T>(&self, mut once: Prepared<'_, T>) -> Result<T, OnceError> {
         let label = label(&once.name, once.id.as_deref());
-        // The message cannot commit, and this call may be a fallback for one that was made.
-        if let Some(reason) = self.refusal.get() {
-            let reason = format!("{label} was not made, because its message has failed: {reason}");
-            return Err(self.refuse(reason));
-        }
+        self.fail_after_error(&once)?;
         let call = self
             .new_attempt(&once)
             .map_err(|reason| self.refuse(format!("{label} was not made, because {reason}")))?;
-        let key = key_of(&call);
-        // This reason stays if the handler drops the future.
-        lock(&self.unresolved).insert(key.clone(), format!("{label}: {DROPPED}"));
-        let result = self.resolve(&call, &mut once).await;
-        let is_not_done = result.as_ref().is_err_and(|error| error.can_be_caught);
-        if call.id.is_none() && (is_not_done || lock(&self.postponed).contains_key(&key)) {
-            lock(&self.used_names).remove(&call.name);
-        }
-        match &result {
-            Err(error) if !is_not_done => lock(&self.unresolved).insert(key, chain(error)),
-            _ => lock(&self.unresolved).remove(&key),
+        lock(&self.progress).open_count += 1;
+        let mut open = Open {
+            progress: &self.progress,
+            is_independent: once.is_independent,
+            error: Some(format!("{label}: {DROPPED}")),
         };
+        let result = self.resolve(&call, &mut once).await;
+        open.error = result.as_ref().err().map(|error| chain(error));
         result
+    }
+
+    fn fail_after_error<T>(&self, once: &Prepared<'_, T>) -> Result<(), OnceError> {
+        let Some(reason) = lock(&self.progress).obstacle(once.may_skip()).cloned() else {
+            return Ok(());
+        };
+        Err(OnceError::new(format!(
+            "{} was not made, because its message has failed: {INSIDE_ONE_CALL}; {reason}",
+            label(&once.name, once.id.as_deref())
+        )))
     }
 
     /// Returns a new attempt of the call, or the reason why the handler must not make it.
     fn new_attempt<T>(&self, once: &Prepared<'_, T>) -> Result<CallAttempt, &'static str> {
-        let message = self.message.clone().ok_or(IN_BULK)?;
+        let caller = self.caller.clone().ok_or(IN_BULK)?;
         let request = once.request.clone()?;
         let scope = match once.id {
             Some(_) => self.scope.clone().filter(|_| !once.is_shared),
             None if once.is_shared => return Err(SHARED_WITHOUT_ID),
             None if !self.detects_resends => return Err(NEEDS_KEY),
-            None if !lock(&self.used_names).insert(once.name.clone()) => return Err(NEEDS_ID),
+            None if !lock(&self.progress)
+                .names_without_id
+                .insert(once.name.clone()) =>
+            {
+                return Err(NEEDS_ID);
+            }
             // The message's key contains its scope.
             None => None,
         };
-        let consumer = self.settings.consumer.clone();
         let (name, id) = (once.name.clone(), once.id.clone());
         Ok(CallAttempt::new(
-            consumer, message, name, id, scope, request,
+            caller,
+            name,
+            id,
+            scope,
+            request,
+            once.may_skip(),
         ))
     }
 
@@ -236,16 +246,9 @@ impl Calls {
         call: &CallAttempt,
         once: &mut Prepared<'_, T>,
     ) -> Result<T, OnceError> {
-        // The handler may retry a postponed call itself.
-        lock(&self.postponed).remove(&key_of(call));
-        // The message will be retried, so if this call is a fallback for a postponed one, both
-        // would be made.
-        let earlier = lock(&self.postponed).values().next().cloned();
-        if let Some(reason) = earlier {
-            return Err(self.postpone(call, OnceError::new(reason)));
-        }
         let mut checked_attempt = None;
         loop {
+            self.fail_after_error(once)?;
             let mut running = Running::new(self);
             let state = self.begin(call, once.check_after, checked_attempt.as_deref());
             let state = state.await.map_err(|error| {
@@ -258,11 +261,17 @@ impl Calls {
                 if is_invalid {
                     self.refuse(chain(&error))
                 } else {
-                    self.postpone(call, error)
+                    self.postpone(error)
                 }
             })?;
+            let may_start =
+                self.timekeeper.may_start_call(self.turn) && self.fail_after_error(once).is_ok();
             let (attempt, reason) = match state {
-                CallState::Call if self.timekeeper.may_start_call(self.turn) => {
+                CallState::Behind => {
+                    self.wait_for_earlier_calls(call).await?;
+                    continue;
+                }
+                CallState::Call if may_start => {
                     running.has_called = true;
                     if checked_attempt.is_some() {
                         tracing::warn!(name = call.name, id = call.id, "{REPEATED}");
@@ -271,11 +280,12 @@ impl Calls {
                 }
                 CallState::Call => {
                     self.end(call, None).await;
+                    self.fail_after_error(once)?;
                     let reason = format!(
                         "{} was not started, because too little time was left after recording it",
                         label(&call.name, call.id.as_deref())
                     );
-                    return Err(self.postpone(call, OnceError::new(reason)));
+                    return Err(self.postpone(OnceError::new(reason)));
                 }
                 CallState::Done { result, attempt } => {
                     drop(running);
@@ -285,7 +295,7 @@ impl Calls {
                     return Err(self.refuse(reason));
                 }
                 CallState::Retry { reason } => {
-                    return Err(self.postpone(call, OnceError::new(reason)));
+                    return Err(self.postpone(OnceError::new(reason)));
                 }
                 CallState::Unknown { attempt, reason } => (attempt, reason),
             };
@@ -296,17 +306,46 @@ impl Calls {
                     "another delivery has started a new attempt of {}",
                     label(&call.name, call.id.as_deref())
                 );
-                return Err(self.postpone(call, OnceError::new(reason)));
+                return Err(self.postpone(OnceError::new(reason)));
             }
             let Some(check) = &mut once.check else {
                 return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
             };
-            match check.await {
+            match inside_call(check).await {
                 Ok(value) => return self.store_result(call, &once.format, value).await,
                 Err(error) if error.is_not_done => checked_attempt = Some(attempt),
                 Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }
+    }
+
+    /// Concurrent futures may be about to reach them. Half of the time is kept for the call or the
+    /// failure. This also returns if another call fails.
+    async fn wait_for_earlier_calls(&self, call: &CallAttempt) -> Result<(), OnceError> {
+        let mut idle_since = Instant::now();
+        let end = self.timekeeper.latest_stop_time(self.turn);
+        let until = idle_since + end.saturating_duration_since(idle_since) / 2;
+        let idle_max = IDLE_MAX.min(IDLE_PER_RECEIVE * self.receive_count);
+        // If this future is dropped, the count stays too high, but the run has then failed.
+        lock(&self.progress).waiting_count += 1;
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let mut progress = lock(&self.progress);
+            if progress.has_caught_up == Some(true) || progress.obstacle(false).is_some() {
+                progress.waiting_count -= 1;
+                return Ok(());
+            }
+            if progress.open_count > progress.waiting_count {
+                idle_since = Instant::now();
+            }
+            if Instant::now() > until.min(idle_since + idle_max) {
+                progress.has_skipped = true;
+                break;
+            }
+        }
+        let label = label(&call.name, call.id.as_deref());
+        let reason = format!("{label} was not made, because {NOT_REACHED}");
+        Err(self.postpone(OnceError::new(reason)))
     }
 
     /// Returns the result that an earlier run has stored, or asks the check if it is unusable.
@@ -326,7 +365,7 @@ impl Calls {
             return Ok(value);
         }
         if let Some(check) = &mut once.check {
-            match check.await {
+            match inside_call(check).await {
                 Ok(found) => {
                     let copy = (once.format.decode)((once.format.encode)(&found));
                     return copy.ok_or_else(|| self.refuse_result(call));
@@ -344,20 +383,23 @@ impl Calls {
         );
         // The check's search may not show the result yet, so such a message is retried.
         Err(match once.check {
-            Some(_) => self.postpone(call, OnceError::new(reason)),
+            Some(_) => self.postpone(OnceError::new(reason)),
             None => self.refuse(reason),
         })
     }
 
-    /// Makes the message fail with `error`, even if the handler catches it.
-    fn postpone(&self, call: &CallAttempt, error: OnceError) -> OnceError {
-        lock(&self.postponed).insert(key_of(call), chain(&error));
+    /// Makes the message be retried, even if the handler returns a permanent error.
+    fn postpone(&self, error: OnceError) -> OnceError {
+        let reason = chain(&error);
+        lock(&self.progress).postponed.get_or_insert(reason);
         error
     }
 
     /// Makes the message fail permanently, even if the handler catches the returned error.
     fn refuse(&self, reason: String) -> OnceError {
-        self.refusal.get_or_init(|| reason.clone());
+        lock(&self.progress)
+            .refusal
+            .get_or_insert_with(|| reason.clone());
         OnceError::new(reason).caused_by(RetryAdvice::Never)
     }
 
@@ -378,14 +420,16 @@ impl Calls {
         let has_time = self.timekeeper.may_start_call(self.turn);
         // If the response never arrives, the attempt may be recorded although no call was made.
         self.remember(call, None);
-        let state = self
+        let answer = self
             .store
             .begin_call(call, has_time, check_after, replaces, self.until)
             .await;
-        if !state.as_ref().is_err_and(CallRecordError::is_in_doubt) {
+        if !answer.as_ref().is_err_and(CallRecordError::is_in_doubt) {
             self.forget(call);
         }
-        state
+        let answer = answer?;
+        *lock(&self.progress).has_caught_up.get_or_insert(false) |= answer.has_caught_up;
+        Ok(answer.state)
     }
 
     /// Makes a call whose attempt is recorded, and records its outcome.
@@ -402,7 +446,7 @@ impl Calls {
         let label = label(&call.name, call.id.as_deref());
         let failure = if error.is_not_done {
             self.end(call, None).await;
-            OnceError::new(format!("the service did not act on {label}")).catchable()
+            OnceError::new(format!("the service did not act on {label}"))
         } else {
             OnceError::new(format!("{label} failed, and its outcome is unknown"))
         };
@@ -473,9 +517,21 @@ impl Drop for Running<'_> {
     }
 }
 
-fn key_of(call: &CallAttempt) -> CallKey {
-    let request = call.request.as_bytes().to_vec();
-    (call.name.clone(), call.id.clone(), request)
+/// Notes how a call has ended, even if the handler drops its future.
+struct Open<'a> {
+    progress: &'a Mutex<Progress>,
+    is_independent: bool,
+    error: Option<String>,
+}
+
+impl Drop for Open<'_> {
+    fn drop(&mut self) {
+        let mut progress = lock(self.progress);
+        progress.open_count -= 1;
+        if let Some(reason) = self.error.take() {
+            progress.note_error(reason, self.is_independent);
+        }
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -117,16 +117,13 @@ impl fmt::Debug for CallError {
 /// The reason why [`once`](crate::once()) has no result. Return it from the handler with `?`, so that
 /// the message is retried, or fails permanently if an operator must resolve the call.
 ///
-/// If the call or the check failed, their error is the source. A handler may catch the error of a
-/// call that returned [`CallError::not_done`], and still commit. After any other error, the message
-/// fails anyway.
+/// If the call or the check failed, their error is the source. The message fails even if the
+/// handler ignores this error.
 #[derive(thiserror::Error)]
 #[error("{message}")]
 pub struct OnceError {
     message: String,
     source: Option<BoxError>,
-    /// Whether the message may commit without the call, because the service has certainly not acted.
-    pub(super) can_be_caught: bool,
 }
 
 impl OnceError {
@@ -134,13 +131,7 @@ impl OnceError {
         Self {
             message: message.into(),
             source: None,
-            can_be_caught: false,
         }
-    }
-
-    pub(super) fn catchable(mut self) -> Self {
-        self.can_be_caught = true;
-        self
     }
 
     pub(super) fn caused_by(mut self, source: impl Into<BoxError>) -> Self {

@@ -93,6 +93,12 @@ impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
         self.0.is_shared = true;
         self
     }
+
+    /// See [`Once::independent`](super::Once::independent).
+    pub fn independent(mut self) -> Self {
+        self.0.is_independent = true;
+        self
+    }
 }
 
 impl<'a, T: Send + 'a> IntoFuture for OnceJson<'a, T> {

@@ -1,10 +1,11 @@
-//! [`once`] calls a service that has no idempotency keys, and never repeats the call silently.
+//! [`once`] calls another service, and never repeats the call silently.
 //!
 //! This file has the public interface, and [`calls`] has the protocol.
 
 mod calls;
 mod error;
 mod json;
+mod progress;
 mod request;
 mod result;
 
@@ -21,7 +22,7 @@ use sqlx::PgConnection;
 use std::fmt;
 use std::time::Duration;
 
-/// Calls a service that has no idempotency keys, such as a payment or email API, and returns the
+/// Calls another service, such as a payment or email API, and returns the
 /// call's result. If the message has already made the call with this `name`, this returns the
 /// stored result instead. For a result that is not a string, use [`once_json`].
 ///
@@ -60,7 +61,8 @@ use std::time::Duration;
 ///
 /// Disable the client's own retries, unless it sends an idempotency key, and give the client a
 /// timeout. Send the request from within `call`, and not from a spawned task or thread, which would
-/// continue after the handler has been stopped.
+/// continue after the handler has been stopped. Use `once` even with an idempotency key, because
+/// services forget their keys: send the key inside `call`, and send the same request as the check.
 ///
 /// The call belongs to its message, so the inbox needs a key that a producer's resend keeps, such
 /// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls
@@ -93,9 +95,16 @@ use std::time::Duration;
 /// # }
 /// ```
 ///
-/// Return a final answer, such as a declined card, as the result. If the outcome is unknown, or you
-/// drop the call before it has ended, the message fails even if the handler returns `Ok`. So if the
-/// call is optional, handle its errors inside `call`.
+/// Return a final answer, such as a declined card, as the result.
+///
+/// # Retries
+/// If `once` fails, or you drop it before it has ended, the message fails even if the handler
+/// returns `Ok`, and no further call starts. So put a fallback, a retry loop or an optional call
+/// inside one call.
+///
+/// A retry must reach every call that its message has made, before it starts a new call or commits.
+/// Otherwise the message fails until an operator accepts the earlier call.
+/// [`independent`](Once::independent) relaxes both rules.
 ///
 /// # Concurrent calls
 /// Use `join_all`, and look at the errors only after all calls have ended:
@@ -105,7 +114,8 @@ use std::time::Duration;
 /// # async fn send(_: &str) -> Result<String, CallError> { unimplemented!() }
 /// # async fn notify(order: i64, recipients: &[String], tx: &mut PgConnection) -> Result<(), HandlerError> {
 /// let calls = recipients.iter().map(|to| {
-///     once(tx, "notice", &[to], send(to)).id(format!("{order}/{to}")).into_future()
+///     let notice = once(tx, "notice", &[to], send(to)).id(format!("{order}/{to}"));
+///     notice.independent().into_future()
 /// });
 /// for result in futures_util::future::join_all(calls).await {
 ///     result?;
@@ -117,12 +127,9 @@ use std::time::Duration;
 /// **Do not use `try_join!`, `try_join_all`, `try_collect`, or `?` in a loop over a buffered
 /// stream.** At the first error they drop the other calls, whose outcomes are then unknown.
 ///
-/// Put a fallback to another provider inside the same call, or a retry can reach the first provider
-/// after the second has acted.
-///
 /// # Postponed calls
 /// A call is postponed if too little time is left, if its attempt cannot be recorded, or if an
-/// earlier attempt may still be running. Later calls are then postponed too, and the message is
+/// earlier attempt may still be running. The message is then
 /// retried, even after a permanent error. After its first call, a handler starts another only if
 /// twice the time of its longest call remains. So make the function's timeout at least four times
 /// the client's, or one slow failure could postpone the other calls on every delivery.
@@ -158,7 +165,8 @@ impl<'a> Once<'a> {
     ///
     /// The ID must be unique among all of the consumer's calls with this name, not only the
     /// message's. Build it from the body, such as an order and a recipient, and never from the time
-    /// or a sequence. Adding or removing an ID, or changing its form, makes it a different call.
+    /// or a sequence. Removing an ID or changing its form makes it a different call. If you add an
+    /// ID, a retry still uses its message's earlier call with the same name and request.
     pub fn id(mut self, id: impl fmt::Display) -> Self {
         self.0.id = Some(id.to_string());
         self
@@ -196,6 +204,14 @@ impl<'a> Once<'a> {
     /// the scopes are tenants. Put the tenant in the call's ID instead.
     pub fn shared(mut self) -> Self {
         self.0.is_shared = true;
+        self
+    }
+
+    /// Lets a retry skip or reorder this call, and lets other independent calls start after its
+    /// error, which still fails the message. Use it for notices to many recipients, or a charge that
+    /// the provider's webhook can overtake. It is only safe if the [`id`](Self::id) is from the body.
+    pub fn independent(mut self) -> Self {
+        self.0.is_independent = true;
         self
     }
 }

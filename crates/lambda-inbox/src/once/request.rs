@@ -17,9 +17,13 @@ pub(super) const DROPPED: &str = "the call was dropped before it had ended, as b
 const NOT_JSON: &str = "its request cannot be converted to JSON: use only strings or numbers as \
     the keys of a map";
 
-const OLD_FORM: &str = "its request must be a struct, a map or a list: pass the request, and keep \
-    the old ID as `.id(..)`, as in `once(tx, name, &request, call).id(id)`. docs/upgrading-older-releases.md says \
-    when a call may drop it";
+const NOT_A_REQUEST: &str = "its request is a string, a number or a boolean, but must be a struct, \
+    a map or a list: wrap the value, as in `&[value]`. If it is the call's ID, also pass it to \
+    `.id(..)`";
+
+tokio::task_local! {
+    static INSIDE_CALL: ();
+}
 
 /// A call, or a check of whether it was made.
 type Operation<'a, T> = BoxFuture<'a, Result<T, CallError>>;
@@ -35,6 +39,7 @@ pub(super) struct Prepared<'a, T> {
     pub(super) check: Option<Operation<'a, T>>,
     pub(super) check_after: Duration,
     pub(super) is_shared: bool,
+    pub(super) is_independent: bool,
 }
 
 impl<'a, T> Prepared<'a, T> {
@@ -53,7 +58,13 @@ impl<'a, T> Prepared<'a, T> {
             check: None,
             check_after: CHECK_AFTER_DEFAULT,
             is_shared: false,
+            is_independent: false,
         }
+    }
+
+    /// A retry skips an outer call, and with it any call that is nested in it.
+    pub(super) fn may_skip(&self) -> bool {
+        self.is_independent || INSIDE_CALL.try_with(|()| ()).is_ok()
     }
 
     pub(super) async fn send(&mut self) -> Result<T, CallError> {
@@ -64,19 +75,24 @@ impl<'a, T> Prepared<'a, T> {
             reason: Some(DROPPED),
         };
         // A retry skips the call, so it does not repeat a write through a pool.
-        let result = outside(&mut self.call).await;
+        let result = outside(inside_call(&mut self.call)).await;
         let is_unknown = result.as_ref().is_err_and(|error| !error.is_not_done());
         warning.reason = is_unknown.then_some("the call failed");
         result
     }
 }
 
+/// Runs a call or its check.
+pub(super) fn inside_call<F: Future>(operation: F) -> impl Future<Output = F::Output> {
+    INSIDE_CALL.scope((), operation)
+}
+
 fn hash_of(request: &(impl Serialize + ?Sized)) -> Result<Fingerprint, &'static str> {
     // serde's error is not reported, because it may quote the request.
     let json = serde_json::to_string(request).or(Err(NOT_JSON))?;
-    // A string or a number is probably the ID that 0.2.0 took here, whose records would be missed.
+    // A string or a number is probably meant as the call's ID.
     if !json.starts_with(['{', '[']) && json != "null" {
-        return Err(OLD_FORM);
+        return Err(NOT_A_REQUEST);
     }
     Ok(Fingerprint::of_body(&json))
 }

@@ -74,7 +74,13 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let turn = worker.batch.timekeeper.begin_turn();
         let is_reused_session = claim.has_reused_session();
         let only_record = set.positions.first().filter(|_| !self.is_bulk);
-        let calls = Calls::new(worker.store(), worker.batch, turn, only_record.copied());
+        let calls = Calls::new(
+            worker.store(),
+            worker.batch,
+            &claim,
+            turn,
+            only_record.copied(),
+        );
         let handled = self.handle(worker, set, &messages, &mut claim, turn, &calls);
         let result = match handled.await {
             Err(fault) => Err(failed::roll_back(worker, claim, fault, turn).await),
@@ -168,12 +174,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let outbox = self.outbox_scope(batch, set, claim);
         // The async block ensures that a panic before the handler's first await is caught too.
         let work = async {
+            let mut result = Ok(());
             if !messages.is_empty() {
                 let handler = outbox.enter(self.call_and_check(messages, claim));
-                let result = Arc::clone(calls).enter(handler).await;
-                calls.retry_if_unfinished(result)?;
+                result = Arc::clone(calls).enter(handler).await;
             }
-            Ok(())
+            calls.fail_if_incomplete(result).await
         };
         let stop_time = || match calls.is_any_running() {
             true => batch.timekeeper.latest_stop_time(turn),

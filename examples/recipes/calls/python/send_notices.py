@@ -1,4 +1,5 @@
 import asyncio
+from functools import partial
 
 from lambda_inbox import InboxMessage, create_inbox
 from lambda_inbox.connect import connect_async
@@ -26,7 +27,8 @@ async def handler(message: InboxMessage[Notice], tx: AsyncConnection) -> None:
         reference = f"{notice.id}/{user_id}"
         request = {"reference": reference, "to": user_id, "text": notice.text}
         async with limit:
-            await inbox.once("notice", request, lambda: asyncio.to_thread(post, "/notices", request), id=reference, result=False)
+            call = partial(asyncio.to_thread, post, "/notices", request)
+            await inbox.once("notice", request, call, id=reference, independent=True, result=False)
 
     for result in await asyncio.gather(*map(notify, notice.user_ids), return_exceptions=True):
         if isinstance(result, BaseException):

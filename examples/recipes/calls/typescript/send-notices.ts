@@ -13,7 +13,7 @@ export const handler = inbox.handler(async ({ body: notice }, tx) => {
   const calls = [...new Set(notice.user_ids)].map((userId) => {
     const reference = `${notice.id}/${userId}`;
     const request = { reference, to: userId, text: notice.text };
-    return limit(() => inbox.once('notice', request, () => post('/notices', request), { id: reference, result: false }));
+    return limit(() => inbox.once('notice', request, () => post('/notices', request), { id: reference, independent: true, result: false }));
   });
   for (const result of await Promise.allSettled(calls)) {
     if (result.status === 'rejected') throw result.reason;

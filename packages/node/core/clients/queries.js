@@ -96,6 +96,11 @@ class Queries {
     return watchers.run([...(watchers.getStore() ?? []), { queries: this, onWrite }], work);
   }
 
+  /** Returns the `onWrite` of each `watchWrites` around the caller. */
+  get currentWatchers() {
+    return (watchers.getStore() ?? []).map(({ onWrite }) => onWrite);
+  }
+
   /** @param {() => string | undefined} describe Returns the write, if there is one. It only runs inside of `watchWrites`. */
   noteWrite(describe) {
     for (const { queries, onWrite } of watchers.getStore() ?? []) {

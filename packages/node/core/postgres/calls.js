@@ -13,8 +13,9 @@ const { RESERVE_MS } = require('../record/messages');
 
 /**
  * `id` is undefined if the call belongs to the message with this `key`. `scope` owns the call, and is undefined if any message may use it.
+ * `maySkip` says whether a retry may skip it.
  * @typedef {{ name: string, id?: string, scope?: string, key: { source: string, id: string }, requestHash: string, attempt: string,
- *   label: string, checkAfterSeconds: number, check?: () => unknown, hasWritten?: boolean }} Call
+ *   label: string, checkAfterSeconds: number, check?: () => unknown, hasWritten?: boolean, transactionId: string, maySkip: boolean }} Call
  */
 
 /**
@@ -23,8 +24,9 @@ const { RESERVE_MS } = require('../record/messages');
  */
 
 /**
- * @typedef {{ state: 'call' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry', reason: string }
- *   | { state: 'other_scope' | 'refused', reason: string } | { state: 'unknown', attempt: string, reason: string }} CallState
+ * @typedef {({ state: 'call' | 'behind' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry', reason: string }
+ *   | { state: 'other_scope' | 'refused', reason: string } | { state: 'unknown', attempt: string, reason: string })
+ *   & { has_caught_up?: boolean }} CallState
  */
 
 /** How long to wait for one response, because an idle connection may have died silently. It exceeds the SQL functions' lock timeout. */
@@ -77,6 +79,8 @@ class Calls {
       literal(String(call.checkAfterSeconds)),
       replaces ? literal(replaces) : 'NULL',
       ownerSql(call),
+      literal(call.transactionId),
+      String(call.maySkip),
     ];
     try {
       const state = await this.#query('begin_call', call, values);

@@ -7,9 +7,9 @@ const { Run } = require('../clients/run');
 const { RESERVE_MS } = require('../record/messages');
 const { actionOf } = require('../outcome/actions');
 const { clock } = require('../ground/clock');
-const { Duplicate, reason, withFix } = require('../ground/errors');
+const { Duplicate, hasState, reason, withFix } = require('../ground/errors');
 const { claimMessageSql } = require('./claim-sql');
-const { schema } = require('../ground/sql');
+const { first, literal, schema } = require('../ground/sql');
 const { hasTriedToCommit, isPastClaim } = require('../record/state');
 const { Late, within } = require('../ground/deadline');
 
@@ -31,6 +31,9 @@ const { Late, within } = require('../ground/deadline');
 
 /** How often we try to claim. Connections of the pool may have died while the function was frozen. */
 const TRIES = 3;
+
+/** The SQLSTATE with which prove_without_calls refuses a COMMIT. */
+const SKIPPED_CALL = /^LI001$/;
 
 const HOOK_WRITE =
   'an after-commit hook writes through tx. That write commits in its own transaction after the message, so a crash can lose it: move ' +
@@ -113,6 +116,7 @@ class Steps {
     const { attempt, handler, message } = this;
     if (!message.isIgnored && !attempt.wasStopped) {
       this.#run = new Run(handler, this.invocation, message.record.messageId, () => this.#ends - clock.now());
+      this.#run.transactionId = this.#transactionId;
       this.#queries = lent[1];
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);
@@ -125,7 +129,27 @@ class Steps {
   beginCommit() {
     if (this.attempt.wasStopped) throw this.attempt.error;
     this.attempt.stage = 'committing';
-    return `SELECT ${schema()}.prove('${this.#transactionId}', ${!this.message.isIgnored && this.handler.writes.wantsToKnow(this.#isRetry)})`;
+    const values = `'${this.#transactionId}', ${!this.message.isIgnored && this.handler.writes.wantsToKnow(this.#isRetry)}`;
+    if (this.handler.isBulk || this.#run?.callProgress?.hasCaughtUp) return `SELECT ${schema()}.prove(${values})`;
+    return `SELECT ${schema()}.prove_without_calls(${values}, ${this.#callerSql()})`;
+  }
+
+  #callerSql() {
+    const { source, id } = /** @type {import('../key/key.js').Key} */ (this.message.key);
+    return [this.invocation.consumer, source, id].map(literal).join(', ');
+  }
+
+  /** This follows the rollback, because a handler that no longer calls `once` may have no spare connection. */
+  async #reportSkippedCalls() {
+    // No COMMIT has run, so the outcome is not in doubt.
+    this.attempt.stage = 'claimed';
+    const sql = `SELECT ${schema()}.mark_skipped_calls(${this.#callerSql()}, '${this.#transactionId}')`;
+    try {
+      const answer = JSON.parse(String(first(await this.invocation.form.write(sql))));
+      if (answer.reason) this.attempt.error = new Error(answer.reason);
+    } catch {
+      // The message keeps its shorter error, and its next delivery tries again.
+    }
   }
 
   /** Call it after the COMMIT. A hook that fails does not stop the others. @param {import('../clients/hooks.js').Hook[]} hooks */
@@ -150,6 +174,7 @@ class Steps {
 
   /** Call it after the COMMIT or ROLLBACK. It waits for that work, but at most for half of the time that later messages can spare. */
   async finish() {
+    if (this.#run?.callProgress?.hasSkipped || hasState(this.attempt.error, SKIPPED_CALL)) await this.#reportSkippedCalls();
     const { ends, progress } = this.invocation;
     const now = clock.now();
     // Later messages may be somewhat slower than this one.

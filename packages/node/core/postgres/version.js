@@ -5,10 +5,10 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 36;
+const SCHEMA_VERSION_MIN = 37;
 
 /** A function that the migration to that version creates. */
-const NEWEST_FUNCTION = 'begin_prune';
+const NEWEST_FUNCTION = 'prove_without_calls';
 
 const OUTDATED =
   `the inbox's tables are older than schema version ${SCHEMA_VERSION_MIN}, which this release needs: ` +

@@ -15,15 +15,17 @@ pub(crate) const HELP: &str = "A handler's `once` never repeats a call that has 
 
 An attempt cannot be resolved while it may still be running, which by default is for two minutes.
 
-A message also fails if its call's request has changed since the call was made, or if the call \
-    wrote in the message's transaction. `accept` lets it continue with the earlier result. If the \
-    call has no result yet, use `done` first. Otherwise it is not listed, so take its attempt from \
-    the failure reason or from `explain`.
+The list has every call that blocks a message, with one of these reasons:
+  unknown  It has no result. Use `done` or `not-done`, after which another reason may appear.
+  changed  A retry had a different request. `accept` lets it use the earlier result.
+  wrote    It wrote in the message's transaction. `accept` lets a retry skip that write.
+  skipped  A retry did not reach it. `accept` lets the message commit, or make new calls, without it.
 
 Each command takes several attempts. If some fail, the others are still resolved, and \
     the exit code is 3. `done --result` also supplies the missing result of a call that is already \
     done, and with --replace, it overwrites a wrong result. Such a call is not listed, so take its \
-    attempt from the failure reason. Messages that have already committed are not processed again.
+    attempt from the failure reason. `not-done --replace` undoes a finished call. Messages that \
+    have already committed are not processed again.
 
 `not-done` makes the next delivery call without running the `check`. For a call that returns \
     nothing, use `done --result-json null`, or `done --result ''` for Rust's `once`. A result \
@@ -53,6 +55,12 @@ look up the call in the service, and then run:
 
 If the message's failure says that the request has changed, `check` does not run. Look up the
 call yourself, and after `done`, also run `inboxctl calls accept ATTEMPT`.
+";
+
+const ACCEPT_HINT: &str = "\
+A call that is changed, wrote or skipped has been made, and blocks its message. Fix the handler,
+or record or reverse the call. Then run `inboxctl calls accept ATTEMPT...`, and redrive the message.
+Accepting a skipped call lets its message make new calls, such as a second charge.
 ";
 
 #[derive(Args, Debug)]
@@ -95,7 +103,10 @@ pub(crate) async fn run(
 
 fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) -> String {
     if answer.calls.is_empty() {
-        return format!("No call{} has an unknown outcome.\n", of_consumer(consumer));
+        return format!(
+            "No call{} has an unknown outcome or blocks a message.\n",
+            of_consumer(consumer)
+        );
     }
     let header = [
         "ATTEMPT", "CONSUMER", "NAME", "ID", "MESSAGE", "STARTED", "STATUS",
@@ -104,7 +115,7 @@ fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) ->
     rows.extend(answer.calls.iter().map(|call| {
         let status = match &call.running_until {
             Some(time) => format!("may be running until {}", format_time(time)),
-            None => "unknown".to_owned(),
+            None => call.reason.as_deref().unwrap_or("unknown").to_owned(),
         };
         [
             call.attempt.clone(),
@@ -124,8 +135,15 @@ fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) ->
     if answer.calls.iter().any(|call| call.running_until.is_some()) {
         text += "A call that may be running needs no action, and cannot be resolved yet.\n";
     }
-    if answer.calls.iter().any(|call| call.running_until.is_none()) {
+    if answer
+        .calls
+        .iter()
+        .any(|call| call.is_unknown() && call.running_until.is_none())
+    {
         text += &common.with_function(RESOLVE_HINT);
+    }
+    if answer.calls.iter().any(|call| !call.is_unknown()) {
+        text += &common.with_function(ACCEPT_HINT);
     }
     text
 }

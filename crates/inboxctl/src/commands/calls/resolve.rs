@@ -46,10 +46,13 @@ pub(super) enum Resolution {
         /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
         #[arg(required = true, value_name = "ATTEMPT")]
         attempts: Vec<String>,
+        /// Undo the call even if it has a result, as after a wrong `done`
+        #[arg(long)]
+        replace: bool,
     },
-    /// Let retries use the result of a call whose request has changed, or that has written
+    /// Let a message continue although it has skipped a call, or a call has changed or written
     Accept {
-        /// The attempts' UUIDs, from the message's failure reason or `inboxctl explain`
+        /// The attempts' UUIDs, from `inboxctl calls` or the message's failure reason
         #[arg(required = true, value_name = "ATTEMPT")]
         attempts: Vec<String>,
     },
@@ -59,8 +62,9 @@ impl Resolution {
     /// Returns the trimmed arguments. A list that was saved on Windows has carriage returns, and may
     /// start with a byte order mark.
     fn items(&self) -> impl Iterator<Item = &str> {
-        let (Self::Done { attempts, .. } | Self::NotDone { attempts } | Self::Accept { attempts }) =
-            self;
+        let (Self::Done { attempts, .. }
+        | Self::NotDone { attempts, .. }
+        | Self::Accept { attempts }) = self;
         attempts
             .iter()
             .map(|attempt| attempt.trim_start_matches('\u{feff}').trim())
@@ -109,6 +113,9 @@ impl Resolution {
             Some(_) if matches!(self, Self::Done { replace: true, .. }) && attempts.len() > 1 => {
                 "--replace overwrites the result of one call: run the command once for each attempt"
             }
+            None if matches!(self, Self::NotDone { replace: true, .. }) && attempts.len() > 1 => {
+                "--replace undoes one finished call: run the command once for each attempt"
+            }
             Some(result) if !matches!(result, "" | "null") && attempts.len() > 1 => {
                 "a result belongs to one call: run the command once for each attempt"
             }
@@ -119,8 +126,26 @@ impl Resolution {
 
     /// Returns the outcome's name, and its effect. The result is omitted, because scripts log their
     /// output.
-    fn describe(&self) -> (&'static str, &'static str) {
+    fn describe(&self, calls: &[UnknownCall]) -> (&'static str, &'static str) {
+        let is_skipped = |call: &UnknownCall| call.reason.as_deref() == Some("skipped");
         match self {
+            Self::NotDone { replace: true, .. } => (
+                "not done",
+                "Any stored result is DELETED, and the next delivery makes the call without running its \
+                 `check`, so if the service has already acted, it acts TWICE. If the message has made \
+                 later calls, it fails until you accept those.",
+            ),
+            Self::Accept { .. } if calls.iter().all(is_skipped) => (
+                "accepted",
+                "The message may commit WITHOUT this call, and may make NEW calls in its place, such as \
+                 a second charge. Record or reverse the call first.",
+            ),
+            Self::Accept { .. } if calls.iter().any(is_skipped) => (
+                "accepted",
+                "A message that has skipped its call may commit WITHOUT it, and may make NEW calls, such \
+                 as a second charge. The others get the earlier result, but store their CURRENT values, \
+                 and a write inside a call stays SKIPPED. Compare your data with the service's afterwards.",
+            ),
             Self::NotDone { .. } => (
                 "not done",
                 "The next delivery makes the call without running its `check`, so if the service has \
@@ -161,7 +186,7 @@ impl Resolution {
                 let result = self.result().unwrap_or_default().to_owned();
                 CallResolution::done(attempt, result, result_json.is_some(), *replace)
             }
-            Self::NotDone { .. } => CallResolution::not_done(attempt),
+            Self::NotDone { replace, .. } => CallResolution::not_done(attempt, *replace),
             Self::Accept { .. } => CallResolution::accept(attempt),
         }
     }
@@ -208,7 +233,7 @@ pub(super) async fn run(
     let mut preview = command.clone();
     preview.dry_run = true;
     let mut calls = resolution.send(common, preview, &attempts).await?;
-    let (outcome, effect) = resolution.describe();
+    let (outcome, effect) = resolution.describe(&calls);
     if !command.dry_run && !calls.is_empty() {
         let list = format_calls(&calls, "will be", outcome);
         let result = resolution.result().map(format_result).unwrap_or_default();

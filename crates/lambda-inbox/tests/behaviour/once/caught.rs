@@ -1,4 +1,4 @@
-//! Which errors of `once` a handler can catch and still commit.
+//! Every error of `once` fails its message, even if the handler catches it.
 
 use super::{failure, never};
 use crate::support::World;
@@ -19,9 +19,9 @@ async fn catch(tx: &PgConnection) -> Result<(), HandlerError> {
 }
 
 #[tokio::test]
-async fn not_done_can_be_caught_but_an_invalid_id_cannot() {
+async fn not_done_and_an_invalid_id_fail_the_message() {
     let world = World::new().await;
-    for (id, expected) in [("b", Processed), (" ", Poison), ("\0", Poison)] {
+    for (id, expected) in [("b", Failed), (" ", Poison), ("\0", Poison)] {
         let work = async move |tx: &PgConnection| {
             let call = once(tx, "notice", &(), async { Err(CallError::not_done("429")) });
             call.id(id).await.unwrap_err();
@@ -37,7 +37,7 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
     let assert_fails = async |(outcome, reason): (_, String), cause: &str| {
         assert_eq!((outcome, world.keys().await), (Failed, 0), "{reason}");
         assert!(
-            reason.contains("inside the call") && reason.contains(cause),
+            reason.contains("inside one call") && reason.contains(cause),
             "{reason}"
         );
     };
@@ -121,18 +121,24 @@ async fn a_call_that_cannot_be_recorded_retries_the_message() {
 }
 
 #[tokio::test]
-async fn a_handler_may_retry_a_postponed_call_itself() {
+async fn no_call_starts_after_a_caught_error() {
     let world = World::new().await;
-    let work = async move |tx: &PgConnection| {
-        leave_unknown(tx).await?;
-        catch(tx).await?;
-        let call = once(tx, "notice", &(), never())
-            .id("a")
-            .check(async { Ok("sent".to_owned()) });
-        call.check_after(Duration::ZERO).await?;
-        Ok(())
-    };
-    assert_eq!(world.run(work).await.0, Processed);
+    for (id, error) in [("a", CallError::not_done("429")), ("b", "reset".into())] {
+        let work = async move |tx: &PgConnection| {
+            let call = once(tx, "notice", &(), async { Err(error) });
+            call.id(id).await.unwrap_err();
+            once(tx, "notice", &(), never()).id(id).await.unwrap_err();
+            let fallback = once(tx, "notice", &(), never()).id("fallback");
+            fallback.independent().await?;
+            Ok(())
+        };
+        let (outcome, reason) = world.run(work).await;
+        assert!(
+            outcome == Failed && reason.contains("inside one call"),
+            "{reason}"
+        );
+    }
+    assert_eq!(world.calls().await, "b=?");
 }
 
 #[tokio::test]

@@ -33,6 +33,7 @@ async fn a_call_that_fails_or_is_dropped_gets_one_warning() {
     let work = async move |tx: &PgConnection| {
         once(tx, "mail", &(), async { Err("reset".into()) })
             .id("failed")
+            .independent()
             .await
             .unwrap_err();
         let started = Notify::new();
@@ -40,12 +41,14 @@ async fn a_call_that_fails_or_is_dropped_gets_one_warning() {
             started.notify_one();
             pending().await
         })
-        .id("slow");
+        .id("slow")
+        .independent();
         let refused = once(tx, "mail", &(), async {
             started.notified().await;
             Err(CallError::not_done("429"))
         })
-        .id("refused");
+        .id("refused")
+        .independent();
         try_join(slow.into_future(), refused.into_future()).await?;
         Ok(())
     };

@@ -2,7 +2,6 @@
 
 use super::never;
 use crate::support::{MINUTE, World};
-use futures_util::future::join;
 use lambda_inbox::Outcome::{Failed, Poison, Processed};
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::sqlx::PgConnection;
@@ -60,7 +59,7 @@ async fn a_resend_with_reordered_fields_gets_its_own_tenants_result() {
         assert_eq!(send(&world, shop, work).await.1, expected);
     }
     let calls = "SELECT string_agg(id || ' ' || message_source || ' ' || message_id, ', ' ORDER BY id) \
-        FROM lambda_inbox.inbox_call WHERE scope IS NULL";
+        FROM lambda_inbox.inbox_call WHERE scope IS NULL AND name <> ''";
     assert_eq!(
         world.sql(calls).await,
         "key:north#5 north 5, key:south#5 south 5"
@@ -111,13 +110,11 @@ async fn a_fallback_is_not_called_after_a_refusal() {
 }
 
 #[tokio::test]
-async fn a_second_call_without_an_id_fails_unless_the_first_has_not_acted() {
+async fn a_second_call_without_an_id_fails() {
     let world = World::new().await;
     let work = async |tx: &PgConnection| {
-        book(tx, "[1]", Err(CallError::not_done("429")))
-            .await
-            .unwrap_err();
-        let _ = join(book(tx, "[1]", Ok("first")), book(tx, "[1]", Ok("second"))).await;
+        book(tx, "[1]", Ok("first")).await.unwrap_err();
+        book(tx, "[1]", Ok("second")).await.unwrap_err();
         Ok(())
     };
     let (outcome, reason) = send(&world, "north", work).await;
@@ -152,9 +149,9 @@ async fn a_usage_error_fails_the_message_before_any_call_even_if_it_is_caught() 
     let world = World::new().await;
     for (case, remedy) in [
         ("key", "use a key from the body"),
-        ("shared", "add `.id(..)`"),
-        ("text", "keep the old ID as `.id(..)`"),
-        ("number", "keep the old ID as `.id(..)`"),
+        ("shared", "add an `.id(..)` from the body"),
+        ("text", "wrap the value"),
+        ("number", "wrap the value"),
         ("request", "the keys of a map"),
     ] {
         let work = async move |tx: &PgConnection| {

@@ -8,6 +8,7 @@ mod identity;
 mod lost_responses;
 mod protocol;
 mod results;
+mod retries;
 mod scopes;
 mod time;
 
@@ -109,7 +110,7 @@ impl World {
     /// Returns each row of the table of calls as `ID=RESULT`, with `?` for an unknown outcome.
     async fn calls(&self) -> String {
         self.sql(
-            "SELECT string_agg(id || '=' || coalesce(result, '?'), ' ' ORDER BY id) FROM lambda_inbox.inbox_call",
+            "SELECT string_agg(id || '=' || coalesce(result, '?'), ' ' ORDER BY id) FROM lambda_inbox.inbox_call WHERE name <> ''",
         )
         .await
     }

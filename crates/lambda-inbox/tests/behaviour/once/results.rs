@@ -74,9 +74,11 @@ async fn every_run_gets_long_text_a_struct_or_nothing() {
 
 #[tokio::test]
 async fn a_check_returns_the_calls_type() {
+    let lost = async move |tx: &PgConnection| {
+        let call = once_json::<[u8; 1]>(tx, "report", &(), async { Err("reset".into()) }).id(1);
+        Ok(call.check_after(Duration::ZERO).await.map(drop)?)
+    };
     let work = async move |tx: &PgConnection| {
-        let lost = once_json::<[u8; 1]>(tx, "report", &(), async { Err("reset".into()) }).id(1);
-        lost.check_after(Duration::ZERO).await.unwrap_err();
         let checked = once_json(tx, "report", &(), never())
             .id(1)
             .check(async { Ok([7]) });
@@ -84,6 +86,7 @@ async fn a_check_returns_the_calls_type() {
         Ok(())
     };
     let world = World::new().await;
+    world.run(lost).await;
     assert_eq!(world.run(work).await.0, Processed);
     assert_eq!(world.calls().await, "1=[7]");
 }
@@ -175,15 +178,17 @@ async fn text_above_the_limit_fails_the_run_whose_call_or_check_would_store_it()
     let called = async move |tx: &PgConnection| {
         Ok(once(tx, "label", &(), long())
             .id("called")
+            .independent()
             .await
             .map(drop)?)
     };
     let found = async move |tx: &PgConnection| {
-        lose_response(tx).await.unwrap_err();
         let checked = once(tx, "charge", &(), never()).id(1).check(long());
         Ok(checked.check_after(Duration::ZERO).await.map(drop)?)
     };
-    for (outcome, reason) in [world.run(called).await, world.run(found).await] {
+    let first = world.run(called).await;
+    world.run(lose_response).await;
+    for (outcome, reason) in [first, world.run(found).await] {
         assert!(
             outcome == Poison && reason.contains("at most 256 KiB"),
             "{reason}"

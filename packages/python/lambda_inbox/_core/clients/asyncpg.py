@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from functools import cache
 from typing import Any
@@ -79,6 +80,12 @@ class AsyncpgLink(PlainLink):
     async def script(self, sql: str) -> Any:
         with on_asyncpg(self._connection):
             return await self._connection.execute(sql)
+
+    async def begin(self, claim: str, level: str | None, before: str = "") -> str | None:
+        """We never learn the transaction's id, so a lock on a random number shows `once` that the transaction is open. The number is
+        higher than any real id."""
+        self.run_id = 2**62 + int.from_bytes(os.urandom(7), "big")
+        return await super().begin(f"CASE WHEN pg_try_advisory_xact_lock({self.run_id}) THEN {claim} END", level, before)
 
     async def _send_claim(self, before: str, claim: str) -> str | None:
         """asyncpg returns no rows for several statements, so the proof recognizes the transaction by the claim's setting. After a

@@ -101,6 +101,7 @@ class CallOptions(TypedDict, total=False):
     check_after_seconds: float
     json: bool
     shared: bool
+    independent: bool
 
 
 class InboxFunction(Protocol):

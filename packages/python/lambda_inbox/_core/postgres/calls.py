@@ -60,8 +60,9 @@ class CallAttempt:
         # uuid4 reads from the operating system each time, so environments that were restored from one snapshot get different IDs.
         self.uuid = uuid.uuid4()
         self.label = label_of(name, shown_id)
-        # Tells a handler's own retry of this call from its other calls.
-        self.identity = self.label + (request_hash if id is None else "")
+        self.run_id = run.id
+        # Whether a retry may skip the call.
+        self.may_skip = False
         # What this process knows and the table may not. A stop can land anywhere, so `Calls.finish` records what is left here.
         self.outcome: object = NOTHING_TO_RECORD
         self.writes = CallWrites(run)
@@ -118,7 +119,7 @@ class Calls:
         """Looks up the call, and records the attempt if the call may be made. Returns the answer of begin_call, or the state "held"
         without a query if `is_held` is true when the spare connection becomes free."""
         arguments = [f"'{attempt.uuid}'" if has_time else "NULL", f"'{check_after}'", _literal(replaces) if replaces else "NULL"]
-        query = self._new_query("begin_call", attempt, [*arguments, attempt.origin_sql])
+        query = self._new_query("begin_call", attempt, [*arguments, attempt.origin_sql, attempt.run_id, str(attempt.may_skip)])
         # If the response never arrives, the attempt may be recorded although no call was made.
         attempt.outcome = NOT_DONE if has_time else NOTHING_TO_RECORD
         try:

@@ -11,6 +11,9 @@ from ..record.messages import Message
 from ..record.released_keys import FormerKey
 from ..settings import Settings
 
+# The SQLSTATE with which prove_without_calls refuses a COMMIT.
+SKIPPED_CALL = "LI001"
+
 MILLISECONDS = re.compile(r"[0-9]{1,14}")
 
 # For a consumer's name and a key's source, which most messages share.
@@ -41,6 +44,19 @@ def _claim_call(consumer: str, message: Message, seconds_left: float, wait_ms: i
 def prove_sql(transaction_id: str, looks_for_writes: bool) -> str:
     """The id is SQL."""
     return f"SELECT {_schema()}.prove({transaction_id}, {looks_for_writes})"
+
+
+def prove_without_calls_sql(transaction_id: str, looks_for_writes: bool, consumer: str, key: Key) -> str:
+    """Also fails with SKIPPED_CALL if the message has made a call of `once`."""
+    return f"SELECT {_schema()}.prove_without_calls({transaction_id}, {looks_for_writes}, {_caller_values(consumer, key)})"
+
+
+def mark_skipped_calls_sql(run_id: str, consumer: str, key: Key) -> str:
+    return f"SELECT {_schema()}.mark_skipped_calls({_caller_values(consumer, key)}, {run_id})"
+
+
+def _caller_values(consumer: str, key: Key) -> str:
+    return f"{_repeated_literal(consumer)}, {_repeated_literal(key.source)}, {_literal(key.id)}"
 
 
 def cancel_sql(transaction_id: str) -> str:

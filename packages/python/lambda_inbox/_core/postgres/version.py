@@ -6,10 +6,10 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 36
+SCHEMA_VERSION_MIN = 37
 
 # A function that the migration to that version creates.
-NEWEST_FUNCTION = "begin_prune"
+NEWEST_FUNCTION = "prove_without_calls"
 
 OUTDATED = (
     f"the inbox's tables are older than schema version {SCHEMA_VERSION_MIN}, which this release needs: "

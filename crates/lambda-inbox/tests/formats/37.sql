@@ -12,22 +12,41 @@ CREATE SCHEMA lambda_inbox;
 CREATE FUNCTION lambda_inbox.accept_call(only_attempt uuid, only_consumer text DEFAULT NULL::text) RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone, message_source text, message_id text)
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
-    SET lock_timeout TO '2s'
     AS $_$
 BEGIN
-    IF NOT "lambda_inbox".may_delete_keys() THEN
-        RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
-    ELSIF EXISTS (SELECT FROM "lambda_inbox".unknown_calls(only_consumer, only_attempt)) THEN
+    RETURN QUERY SELECT c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id
+    FROM "lambda_inbox".accept_calls(ARRAY[only_attempt], only_consumer) AS c;
+    IF EXISTS (SELECT FROM "lambda_inbox".unknown_calls(only_consumer, only_attempt)) THEN
         RAISE no_data_found USING MESSAGE = format(
             'the attempt %1$s has no result: find out whether the service has acted, and run `inboxctl calls done %1$s --result VALUE` '
             'or `inboxctl calls not-done %1$s`', only_attempt);
     END IF;
-    RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET request_hash = NULL, has_written = false, used_at = clock_timestamp()
-    WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE
-    RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id;
-    PERFORM "lambda_inbox".flush();
 END $_$;
-CREATE FUNCTION lambda_inbox.begin_call(consumer text, name text, id text, attempt uuid, check_after_seconds double precision, replaces uuid, scope text DEFAULT NULL::text, request_hash bytea DEFAULT NULL::bytea, message_source text DEFAULT NULL::text, message_id text DEFAULT NULL::text) RETURNS text
+CREATE FUNCTION lambda_inbox.accept_calls(attempts uuid[], only_consumer text DEFAULT NULL::text) RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone, message_source text, message_id text, reason text)
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET lock_timeout TO '2s'
+    SET plan_cache_mode TO 'force_custom_plan'
+    AS $$
+DECLARE
+    stored record;
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
+    END IF;
+    FOR stored IN SELECT c.id, c.name, c.consumer, c.block_reason, coalesce(c.block_reason = 'skipped', c.may_skip, false) AS is_skip
+        FROM "lambda_inbox".inbox_call AS c
+        WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
+    LOOP
+        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET block_reason = NULL, used_at = clock_timestamp(),
+            may_skip = nullif(stored.is_skip OR c.may_skip, false), has_written = stored.is_skip AND c.has_written,
+            request_hash = CASE WHEN stored.is_skip THEN c.request_hash END
+        WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
+        RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id, stored.block_reason;
+    END LOOP;
+    PERFORM "lambda_inbox".flush();
+END $$;
+CREATE FUNCTION lambda_inbox.begin_call(consumer text, name text, id text, attempt uuid, check_after_seconds double precision, replaces uuid, scope text DEFAULT NULL::text, request_hash bytea DEFAULT NULL::bytea, message_source text DEFAULT NULL::text, message_id text DEFAULT NULL::text, run xid8 DEFAULT NULL::xid8, is_independent boolean DEFAULT false) RETURNS text
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
     SET lock_timeout TO '2s'
@@ -36,13 +55,23 @@ CREATE FUNCTION lambda_inbox.begin_call(consumer text, name text, id text, attem
 #variable_conflict use_column
 DECLARE
     call_id text := "lambda_inbox".lock_call($1, $2, $3, $9, $10);
-    label text := format('the call %s for %s', to_json($2), to_json("lambda_inbox".stored_id(coalesce($3, $10))));
+    -- A long ID would push the commands out of the 500 characters that `inboxctl causes` shows.
+    shown_id text := "lambda_inbox".stored_id(coalesce($3, $10));
+    label text := format('the call %s for %s', to_json($2), to_json(CASE WHEN length(shown_id) > 80 THEN left(shown_id, 77) || '...' ELSE shown_id END));
     stored record;
     seconds_left float8;
+    unreached integer;
+    refusal text;
 BEGIN
     -- The upper limit catches most values that were meant as milliseconds.
     IF ($5 BETWEEN 0 AND 43200) IS NOT TRUE THEN
         RAISE invalid_parameter_value USING MESSAGE = format('the delay before a check must be 0 to 43200 seconds, but is %s', $5);
+    END IF;
+    IF $9 IS NOT NULL AND $10 IS NOT NULL THEN
+        SELECT * INTO call_id, unreached, refusal FROM "lambda_inbox".reach_call($1, $2, $3 IS NOT NULL, $8, $9, $10, run, call_id);
+    END IF;
+    IF refusal IS NOT NULL THEN
+        RETURN json_build_object('state', 'retry', 'reason', label || ' was not made, because ' || refusal);
     END IF;
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) FOR UPDATE;
     IF stored.scope <> $7 THEN
@@ -51,49 +80,67 @@ BEGIN
             'put the tenant in the call''s ID as docs/guide/calling-services.md describes, and if they share the call on purpose, enable '
             'its option `shared`', label, to_json(stored.scope), to_json($7)));
     ELSIF stored.has_written OR stored.request_hash <> $8 THEN
+        UPDATE "lambda_inbox".inbox_call SET block_reason = CASE WHEN has_written THEN 'wrote' ELSE 'changed' END,
+            used_at = CASE WHEN result IS NOT NULL THEN timestamptz 'infinity' END
+        WHERE (id, name, consumer) = (call_id, $2, $1);
         RETURN json_build_object('state', 'refused', 'reason', label || CASE
-            WHEN stored.has_written THEN ' or its check has written in the message''s transaction, which a retry would skip: move '
-                'that write before or after once, or into inbox.outside. '
-            ELSE ' was not repeated, because an earlier attempt had a different request. A retry must send the same values, so take '
-                'the reference and the amount from the message, and keep values such as the time out of the request. Do not omit a '
-                'value that the call depends on: see "Values from your database" in docs/guide/calling-services.md. '
+            WHEN stored.has_written THEN ' or its check has written in the message''s transaction, which a retry would skip. '
+            ELSE ' was not repeated, because an earlier attempt had a different request. '
         END || format(CASE
             WHEN stored.result IS NOT NULL THEN 'To store the earlier result with the handler''s current values, run '
-                '`inboxctl calls accept %1$s`.'
-            ELSE 'Check whether the service has acted, searching by customer and time, because that attempt may have had another '
-                'reference. If not, run `inboxctl calls not-done %1$s`. If so, run `inboxctl calls done %1$s --result VALUE` '
-                '(--result-json if the result is not a string) and `inboxctl calls accept %1$s`.'
-        END, stored.attempt) || ' Then redrive the message');
-    ELSIF stored.result IS NOT NULL THEN
-        UPDATE "lambda_inbox".inbox_call SET used_at = clock_timestamp() WHERE (id, name, consumer) = (call_id, $2, $1);
-        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt);
-    ELSIF FOUND AND stored.attempt IS DISTINCT FROM $4 THEN
+                '`inboxctl calls accept %1$s`'
+            ELSE 'Search the service by customer and time, run `inboxctl calls not-done %1$s`, or `inboxctl calls done %1$s --result VALUE` '
+                'and `inboxctl calls accept %1$s`'
+        END, stored.attempt) || ', and redrive the message. ' || CASE
+            WHEN stored.has_written THEN 'First move that write before or after once, or into inbox.outside'
+            ELSE 'A retry must send the same values, so take them from the message, and do not omit any: see "Values from your '
+                'database" in docs/guide/calling-services.md'
+        END);
+    ELSIF stored.result IS NOT NULL OR stored.block_reason IS NOT NULL THEN
+        -- A skipped call keeps blocking its own message if another message uses it.
+        UPDATE "lambda_inbox".inbox_call SET block_reason = NULL, used_at = CASE WHEN result IS NOT NULL THEN clock_timestamp() END
+        WHERE (id, name, consumer) = (call_id, $2, $1)
+            AND (block_reason = 'skipped' AND (message_source, message_id) <> ($9, "lambda_inbox".stored_id($10))) IS NOT TRUE;
+    END IF;
+    IF stored.result IS NOT NULL THEN
+        RETURN json_build_object('state', 'done', 'result', stored.result, 'kind', stored.result_kind, 'attempt', stored.attempt,
+            'has_caught_up', unreached = 0);
+    ELSIF stored.attempt IS NOT NULL AND stored.attempt IS DISTINCT FROM $4 THEN
         -- If a deployment has changed the delay, the longer one applies.
         seconds_left := greatest(stored.check_after_seconds, $5) - date_part('epoch', clock_timestamp() - stored.started_at);
         IF seconds_left > 0 THEN
             RETURN json_build_object('state', 'retry', 'reason', format(
                 '%s was not repeated, because an earlier attempt has no result and may be running for another %s s', label, ceil(seconds_left)));
         ELSIF stored.attempt IS DISTINCT FROM $6 THEN
-            RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'reason', format(
-                'the outcome of %s is unknown, so it was not repeated: find out whether the service has acted, run '
-                '`inboxctl calls done %2$s --result VALUE` (--result-json if the result is not a string) or `inboxctl calls not-done %2$s`, '
-                'and redrive the message', label, stored.attempt));
+            RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'has_caught_up', unreached = 0, 'reason', format(
+                'the outcome of %s is unknown, so ask the service, run `inboxctl calls done %2$s --result VALUE` or '
+                '`inboxctl calls not-done %2$s`, and redrive the message. Use --result-json if the result is not a string', label, stored.attempt));
         END IF;
     END IF;
     IF $4 IS NULL THEN
         RETURN json_build_object('state', 'retry', 'reason', format(
             '%s was not started, because it might not finish before the function''s timeout', label));
+    ELSIF unreached > 0 AND NOT is_independent AND stored.reached_by IS DISTINCT FROM run THEN
+        RETURN json_build_object('state', 'behind');
     END IF;
-    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope, request_hash, message_source, message_id)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5, $7, $8, $9, "lambda_inbox".stored_id($10))
+    INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope, request_hash, message_source, message_id,
+        reached_by, may_skip)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), $5, $7, $8, $9, "lambda_inbox".stored_id($10), run, nullif(is_independent, false))
     ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5, scope = $7,
-        request_hash = $8, message_source = $9, message_id = excluded.message_id
+        request_hash = $8, message_source = $9, message_id = excluded.message_id, reached_by = run, may_skip = excluded.may_skip,
+        block_reason = NULL
     -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
     WHERE inbox_call.attempt = stored.attempt;
     IF NOT FOUND THEN
         RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
+    ELSIF call_id <> "lambda_inbox".default_call_id($9, $10) AND NOT is_independent THEN
+        INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, linked_id, scope)
+        SELECT $1, '', "lambda_inbox".call_prefix($9, $10) || '/' || left(encode(hash, 'hex'), 32), gen_random_uuid(), now(), 0, '',
+            clock_timestamp(), call_id, $2
+        FROM sha256(convert_to(json_build_array(call_id, $2)::text, 'UTF8')) AS hash
+        ON CONFLICT (id, name, consumer) DO UPDATE SET used_at = excluded.used_at;
     END IF;
-    RETURN json_build_object('state', 'call');
+    RETURN json_build_object('state', 'call', 'has_caught_up', unreached = 0);
 END $_$;
 CREATE FUNCTION lambda_inbox.begin_prune(settings jsonb) RETURNS text
     LANGUAGE plpgsql
@@ -149,6 +196,27 @@ BEGIN
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     RETURN state || jsonb_build_object('kept_seconds', kept_seconds, 'stopped', 'locked');
 END $$;
+CREATE FUNCTION lambda_inbox.blocking_calls(only_consumer text DEFAULT NULL::text, max_rows integer DEFAULT 1000) RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone, message_source text, message_id text, reason text)
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $_$
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'listing calls requires the DELETE privilege on the table inbox, which the prune''s role has';
+    END IF;
+    RETURN QUERY SELECT c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id, c.block_reason
+    FROM "lambda_inbox".consumers_with_calls() AS caller, LATERAL (
+        SELECT * FROM "lambda_inbox".inbox_call AS c WHERE c.consumer = caller AND c.used_at = 'infinity' LIMIT $2
+    ) AS c WHERE (caller = $1) IS NOT FALSE ORDER BY c.consumer, c.started_at LIMIT $2;
+END $_$;
+CREATE FUNCTION lambda_inbox.call_prefix(source text, id text) RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+    RETURN 'key:#' || left(encode(sha256(convert_to("lambda_inbox".default_call_id(source, id), 'UTF8')), 'hex'), 32);
+END $$;
 CREATE FUNCTION lambda_inbox.calls_of_message(only_message_id text, max_rows integer) RETURNS TABLE(consumer text, message_source text, name text, id text, attempt uuid, started_at timestamp with time zone, outcome text)
     LANGUAGE plpgsql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -165,6 +233,18 @@ BEGIN
         ELSE 'unknown' END
     FROM "lambda_inbox".inbox_call AS c WHERE c.message_id = "lambda_inbox".stored_id($1) ORDER BY c.started_at LIMIT $2;
 END $_$;
+CREATE FUNCTION lambda_inbox.check_call_privilege() RETURNS void
+    LANGUAGE plpgsql STABLE
+    AS $$
+DECLARE
+    caller name := coalesce(nullif(current_setting('role'), 'none')::name, session_user);
+BEGIN
+    IF NOT has_table_privilege(caller, '"lambda_inbox".inbox', 'INSERT')
+        AND has_table_privilege(caller, to_regclass('"lambda_inbox".inbox_by_time'), 'INSERT') IS NOT TRUE
+    THEN
+        RAISE insufficient_privilege USING MESSAGE = 'recording a call requires the INSERT privilege on the table inbox';
+    END IF;
+END $$;
 CREATE FUNCTION lambda_inbox.check_consumer(consumer text, function_name text, queue text, own_names text[]) RETURNS text
     LANGUAGE plpgsql
     SET lock_timeout TO '250ms'
@@ -435,6 +515,27 @@ BEGIN
     PERFORM set_config('lock_timeout', lock_timeout, true);
     RETURN CASE WHEN inserted + 1 = jsonb_array_length(messages) THEN transaction_id END;
 END $_$;
+CREATE FUNCTION lambda_inbox.consumers_with_calls() RETURNS SETOF text
+    LANGUAGE sql STABLE
+    SET enable_seqscan TO 'off'
+    SET enable_sort TO 'off'
+    SET jit TO 'off'
+    AS $$
+    WITH RECURSIVE consumers (name) AS (
+        -- This sorts after every valid name.
+        SELECT '~' COLLATE "C"
+        UNION ALL SELECT greatest(
+            (SELECT consumer FROM "lambda_inbox".inbox_call WHERE used_at IS NOT NULL AND consumer < consumers.name ORDER BY consumer DESC LIMIT 1),
+            (SELECT consumer FROM "lambda_inbox".inbox_call WHERE result IS NULL AND consumer < consumers.name ORDER BY consumer DESC LIMIT 1))
+        FROM consumers WHERE name IS NOT NULL
+    )
+    SELECT name FROM consumers WHERE name < '~'
+$$;
+CREATE FUNCTION lambda_inbox.default_call_id(source text, id text) RETURNS text
+    LANGUAGE sql IMMUTABLE
+    AS $$
+    SELECT 'key:' || replace(replace(source, '%', '%25'), '#', '%23') || '#' || "lambda_inbox".stored_id(id)
+$$;
 CREATE FUNCTION lambda_inbox.delete_in_slices(task jsonb, max_rows integer, deadline timestamp with time zone) RETURNS jsonb
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -510,7 +611,12 @@ BEGIN
             SELECT greatest(now() - first_failed_at, '0') FROM "lambda_inbox".inbox_parked WHERE consumer = current_name ORDER BY position LIMIT 1
         ), '0');
         WITH due AS MATERIALIZED (
-            SELECT ctid FROM "lambda_inbox".inbox_call WHERE consumer = current_name AND used_at BETWEEN since AND until
+            SELECT ctid FROM "lambda_inbox".inbox_call AS c WHERE consumer = current_name AND used_at BETWEEN since AND until
+                -- A link stays as long as its call does. 07_calls.sql explains links.
+                AND CASE WHEN name = '' AND linked_id IS NOT NULL THEN (
+                    SELECT coalesce(used_at > until, true) FROM "lambda_inbox".inbox_call
+                    WHERE (id, name) = (c.linked_id, c.scope) AND (consumer = current_name) IS TRUE
+                ) END IS NOT TRUE
             ORDER BY used_at LIMIT max_rows - total FOR UPDATE SKIP LOCKED
         ), gone AS (
             DELETE FROM "lambda_inbox".inbox_call WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) RETURNING used_at
@@ -537,7 +643,9 @@ BEGIN
     IF $6 NOT IN ('text', 'json', 'missing') THEN
         RAISE invalid_parameter_value USING MESSAGE = 'the kind of a result must be text, json or missing';
     ELSIF $5 IS NULL AND $11 THEN
-        UPDATE "lambda_inbox".inbox_call SET has_written = true WHERE (id, name, consumer) = (call_id, $2, $1) AND (scope <> $7) IS NOT TRUE;
+        UPDATE "lambda_inbox".inbox_call SET has_written = true, block_reason = 'wrote',
+            used_at = CASE WHEN result IS NOT NULL THEN timestamptz 'infinity' END
+        WHERE (id, name, consumer) = (call_id, $2, $1) AND (scope <> $7) IS NOT TRUE;
         RETURN json_build_object('result', NULL);
     ELSIF $5 IS NULL THEN
         -- No index serves IS TRUE, so the planner uses the primary key.
@@ -555,9 +663,12 @@ BEGIN
     END IF;
     -- A late result counts even if its attempt has been replaced or deleted, unless another scope has recorded the call since.
     INSERT INTO "lambda_inbox".inbox_call AS c (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, result_kind, scope,
-        request_hash, message_source, message_id, has_written)
-    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, new_result, clock_timestamp(), new_kind, $7, $8, $9, "lambda_inbox".stored_id($10), $11)
-    ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, new_result), used_at = excluded.used_at,
+        request_hash, message_source, message_id, has_written, block_reason)
+    VALUES ($1, $2, call_id, $4, clock_timestamp(), 0, new_result, CASE WHEN $11 THEN 'infinity' ELSE clock_timestamp() END, new_kind, $7,
+        $8, $9, "lambda_inbox".stored_id($10), $11, CASE WHEN $11 THEN 'wrote' END)
+    ON CONFLICT (id, name, consumer) DO UPDATE SET result = coalesce(c.result, new_result),
+        used_at = CASE WHEN c.block_reason IS NULL THEN excluded.used_at ELSE 'infinity' END,
+        block_reason = coalesce(excluded.block_reason, c.block_reason),
         result_kind = CASE WHEN c.result IS NULL THEN new_kind ELSE c.result_kind END,
         request_hash = CASE WHEN c.result IS NULL THEN coalesce($8, c.request_hash) ELSE c.request_hash END,
         has_written = c.has_written OR $11
@@ -652,6 +763,30 @@ BEGIN
         SELECT p.id, p.failures, p.status <> 'failing' FROM "lambda_inbox".inbox_parked AS p WHERE p.id = ANY ($2)
         UNION ALL
         SELECT NULL, 0, true FROM "lambda_inbox".waiting_in($1, -9223372036854775808, 9223372036854775807, 1);
+END $_$;
+CREATE FUNCTION lambda_inbox.find_earlier_calls(consumer text, source text, id text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+DECLARE
+    prefix text := "lambda_inbox".call_prefix($2, $3);
+    header record;
+    has_calls boolean;
+BEGIN
+    -- A plain SELECT could miss a call of the delivery that held the key before us. So we wait for a begin_call() that is still
+    -- committing. Above READ COMMITTED, the lock or the INSERT raises a serialization failure if a header is newer than our snapshot.
+    IF current_setting('transaction_read_only') = 'off' THEN
+        header := "lambda_inbox".lock_call_header($1, prefix);
+        IF header.id IS NULL AND current_setting('transaction_isolation') <> 'read committed' THEN
+            INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, result)
+            VALUES ($1, '', prefix || '.00000000', gen_random_uuid(), now(), 0, '') ON CONFLICT DO NOTHING;
+        END IF;
+    END IF;
+    has_calls := EXISTS (SELECT FROM "lambda_inbox".unreached_calls($1, $2, $3, NULL));
+    -- This undoes the INSERT and releases the locks, for which this run's own calls would wait.
+    RAISE SQLSTATE 'LI000';
+EXCEPTION WHEN SQLSTATE 'LI000' THEN
+    RETURN has_calls;
 END $_$;
 CREATE FUNCTION lambda_inbox.find_unsent(destination text, after text DEFAULT NULL::text) RETURNS text
     LANGUAGE plpgsql
@@ -810,6 +945,15 @@ BEGIN
     END IF;
     RETURN needs_flush IS NOT NULL;
 END $_$;
+CREATE FUNCTION lambda_inbox.has_earlier_calls(consumer text, source text, id text) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF NOT "lambda_inbox".may_have_calls(consumer) THEN
+        RETURN false;
+    END IF;
+    RETURN "lambda_inbox".find_earlier_calls(consumer, source, id);
+END $$;
 CREATE FUNCTION lambda_inbox.is_first_row_of_a_claim() RETURNS boolean
     LANGUAGE plpgsql STABLE
     AS $$
@@ -952,7 +1096,7 @@ BEGIN
         EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', inbox, name);
     END IF;
 END $$;
-COMMENT ON FUNCTION lambda_inbox.let_only_the_inbox_commit(inbox regclass) IS 'catalogue 36 ed9fde3487f5a0f8701ca1521bee3a1ad52ddc144e45cf111bd7e26846e3b6ee';
+COMMENT ON FUNCTION lambda_inbox.let_only_the_inbox_commit(inbox regclass) IS 'catalogue 37 1ea77f2498b68d49397160dbc6702f85c27ba660442697f49b51e1a990d32c7e';
 CREATE FUNCTION lambda_inbox.limit_statement_time(milliseconds integer, is_local boolean) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -967,15 +1111,12 @@ CREATE FUNCTION lambda_inbox.lock_call(consumer text, name text, id text, messag
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $_$
 DECLARE
-    caller name := coalesce(nullif(current_setting('role'), 'none')::name, session_user);
     call_id text := "lambda_inbox".stored_id(coalesce(id, message_id));
+    default_id text := "lambda_inbox".default_call_id(message_source, message_id);
 BEGIN
-    IF NOT has_table_privilege(caller, '"lambda_inbox".inbox', 'INSERT')
-        AND has_table_privilege(caller, to_regclass('"lambda_inbox".inbox_by_time'), 'INSERT') IS NOT TRUE
-    THEN
-        RAISE insufficient_privilege USING MESSAGE = 'recording a call requires the INSERT privilege on the table inbox';
+    PERFORM "lambda_inbox".check_call_privilege();
     -- A transaction that holds a claim has written its key.
-    ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+    IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
         RAISE active_sql_transaction USING MESSAGE = 'a call cannot be recorded in a transaction that has already written, such as '
             'the message''s, because a rollback would erase the record: once needs a second connection, such as a spare one in a pool';
     ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512
@@ -992,12 +1133,25 @@ BEGIN
             'the call''s ID is an all-zero UUID, which does not tell calls apart: let the producer set a real ID';
     END IF;
     IF id IS NULL THEN
-        call_id := format('key:%s#%s', replace(replace(message_source, '%', '%25'), '#', '%23'), call_id);
+        call_id := default_id;
     END IF;
     -- A row lock is not enough. If a caller gives up on begin_call(), its end_call() must wait for an INSERT that it cannot see yet.
     PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', '"lambda_inbox".inbox_call', consumer, name, call_id), 0));
     PERFORM "lambda_inbox".flush();
-    RETURN call_id;
+    PERFORM FROM "lambda_inbox".inbox_call AS c WHERE (c.id, c.name, c.consumer) = (default_id, $2, $1) AND c.linked_id = call_id;
+    RETURN CASE WHEN FOUND THEN default_id ELSE call_id END;
+END $_$;
+CREATE FUNCTION lambda_inbox.lock_call_header(consumer text, prefix text, OUT id text, OUT reached_by xid8, OUT result text, OUT updates double precision) RETURNS record
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_sort TO 'off'
+    SET jit TO 'off'
+    AS $_$
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', '"lambda_inbox".inbox_call', $1, prefix), 0));
+    SELECT c.id, c.reached_by, c.result, c.check_after_seconds INTO id, reached_by, result, updates FROM "lambda_inbox".inbox_call AS c
+    WHERE c.id > prefix || '.' AND c.id < prefix || '/' AND (c.consumer = $1) IS TRUE
+    ORDER BY c.id DESC LIMIT 1 FOR UPDATE;
 END $_$;
 CREATE FUNCTION lambda_inbox.lock_unsent(ids uuid[], transactions xid8[], time_left interval) RETURNS text
     LANGUAGE plpgsql
@@ -1129,11 +1283,41 @@ BEGIN
     END IF;
     RETURN letters;
 END $_$;
+CREATE FUNCTION lambda_inbox.mark_skipped_calls(consumer text, source text, id text, run xid8) RETURNS text
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET lock_timeout TO '2s'
+    SET enable_seqscan TO 'off'
+    AS $_$
+DECLARE
+    skipped record;
+    reason text;
+BEGIN
+    PERFORM "lambda_inbox".check_call_privilege();
+    FOR skipped IN SELECT * FROM "lambda_inbox".unreached_calls($1, $2, $3, $4) AS c ORDER BY c.started_at LOOP
+        UPDATE "lambda_inbox".inbox_call AS c SET block_reason = 'skipped', used_at = CASE WHEN c.result IS NOT NULL THEN timestamptz 'infinity' END
+        WHERE (c.id, c.name, c.consumer) = (skipped.call_id, skipped.name, $1);
+        reason := coalesce(reason, format(
+            'this attempt has not reached the earlier call %s. %s, and run `inboxctl calls accept %s`, which also lets new calls be made, '
+            'such as a second charge. If retries may skip the call, enable its option `independent`, which is only safe for IDs from the body',
+            to_json(skipped.name),
+            CASE WHEN skipped.is_unknown THEN 'Resolve its unknown outcome with `inboxctl calls`. If it was made, record' ELSE 'Record' END
+                || ' or reverse it',
+            skipped.attempt));
+    END LOOP;
+    RETURN json_build_object('reason', reason);
+END $_$;
 CREATE FUNCTION lambda_inbox.may_delete_keys() RETURNS boolean
     LANGUAGE sql STABLE
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
     SELECT has_table_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user), '"lambda_inbox".inbox', 'DELETE')
+$$;
+CREATE FUNCTION lambda_inbox.may_have_calls(consumer text) RETURNS boolean
+    LANGUAGE sql
+    AS $$
+    SELECT CASE WHEN has_sequence_privilege('"lambda_inbox".inbox_callers'::regclass::oid, 'SELECT')
+        THEN (pg_sequence_last_value('"lambda_inbox".inbox_callers') >> (hashtext(consumer) & 63))::bit = B'1' END
 $$;
 CREATE FUNCTION lambda_inbox.may_prune_now(consumers text[], max_rows integer) RETURNS boolean
     LANGUAGE plpgsql
@@ -1164,6 +1348,17 @@ CREATE FUNCTION lambda_inbox.next_outbox_position() RETURNS bigint
     AS $$
     SELECT pg_catalog.nextval('"lambda_inbox".outbox_position')
 $$;
+CREATE FUNCTION lambda_inbox.note_caller(consumer text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    mask bigint := 1::bigint << (hashtext(consumer) & 63);
+BEGIN
+    IF pg_sequence_last_value('"lambda_inbox".inbox_callers') & mask = 0 THEN
+        PERFORM pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_callers', 0));
+        PERFORM setval('"lambda_inbox".inbox_callers', pg_sequence_last_value('"lambda_inbox".inbox_callers') | mask);
+    END IF;
+END $$;
 CREATE FUNCTION lambda_inbox.note_prune(consumer text, seconds double precision, pruned_until timestamp with time zone) RETURNS void
     LANGUAGE sql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1447,6 +1642,25 @@ BEGIN
         RETURN 'wrote';
     END IF;
     RETURN 'nothing';
+END $$;
+CREATE FUNCTION lambda_inbox.prove_without_calls(transaction_id text, looks_for_writes boolean, consumer text, source text, id text) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    unused text;
+BEGIN
+    IF pg_current_xact_id_if_assigned()::text = transaction_id THEN
+        IF NOT "lambda_inbox".may_have_calls(consumer) THEN
+            NULL;
+        ELSIF "lambda_inbox".find_earlier_calls(consumer, source, id) THEN
+            RAISE SQLSTATE 'LI001' USING MESSAGE = 'this attempt has not reached an earlier call of its message: see `inboxctl calls`';
+        END IF;
+        IF NOT looks_for_writes THEN
+            unused := set_config('inbox.proven', transaction_id, true);
+            RETURN 'proven';
+        END IF;
+    END IF;
+    RETURN "lambda_inbox".prove(transaction_id, looks_for_writes);
 END $$;
 CREATE FUNCTION lambda_inbox.prune(consumers text[], retention interval, source_lifetime interval, max_rows integer DEFAULT 5000, after text DEFAULT NULL::text) RETURNS text
     LANGUAGE plpgsql
@@ -1763,6 +1977,62 @@ BEGIN
     FROM "lambda_inbox".publish(destination, body, attributes, group_id, delay_seconds, trace, fresh_id, maximum_size) AS p;
     PERFORM set_config('inbox.cause', '', true);
 END $$;
+CREATE FUNCTION lambda_inbox.reach_call(consumer text, name text, has_id boolean, request_hash bytea, message_source text, message_id text, run xid8, INOUT call_id text, OUT unreached integer, OUT refusal text) RETURNS record
+    LANGUAGE plpgsql
+    AS $_$
+#variable_conflict use_column
+DECLARE
+    prefix text := "lambda_inbox".call_prefix($5, $6);
+    header record;
+    default_id text := "lambda_inbox".default_call_id($5, $6);
+    counted integer;
+    is_required boolean;
+BEGIN
+    -- These two come before the test of the transaction, so that any later delivery waits for us in find_earlier_calls().
+    PERFORM "lambda_inbox".note_caller($1);
+    header := "lambda_inbox".lock_call_header($1, prefix);
+    -- asyncpg cannot read its transaction's ID without a round trip, so it passes a larger number, on which it holds a lock. A real ID
+    -- can be in the future too, after a failover.
+    IF (CASE WHEN run < pg_current_xact_id() THEN pg_xact_status(run) IS DISTINCT FROM 'in progress'
+        ELSE pg_try_advisory_xact_lock_shared(run::text::bigint) END)
+    THEN
+        refusal := 'its message''s transaction has ended';
+        RETURN;
+    END IF;
+    IF run IS NULL THEN
+        NULL;
+    ELSIF NOT has_id THEN
+        -- The handler still makes the call without an ID, so an equal call with an ID must get a row of its own.
+        UPDATE "lambda_inbox".inbox_call SET linked_id = CASE WHEN reached_by = run THEN '' END
+        WHERE (id, name, consumer) = (call_id, $2, $1) AND linked_id <> ''
+        RETURNING CASE WHEN reached_by = run THEN 'an equal call with an ID has used its result, which the next delivery avoids' END INTO refusal;
+    ELSIF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1)) THEN
+        UPDATE "lambda_inbox".inbox_call SET linked_id = call_id
+        WHERE (id, name, consumer) = (default_id, $2, $1) AND request_hash = $4 AND linked_id IS NULL AND reached_by IS DISTINCT FROM run;
+        call_id := CASE WHEN FOUND THEN default_id ELSE call_id END;
+    END IF;
+    UPDATE "lambda_inbox".inbox_call SET reached_by = run
+    WHERE (id, name, consumer) = (call_id, $2, $1) AND run IS NOT NULL AND reached_by IS DISTINCT FROM run
+        AND (id = default_id OR (message_source, message_id) = ($5, "lambda_inbox".stored_id($6))) IS TRUE
+    RETURNING may_skip IS NULL INTO is_required;
+    -- Before the last call, we count again, because a call may have been reached that was not counted, such as one without a link.
+    counted := CASE WHEN header.reached_by = run THEN header.result::integer END;
+    unreached := CASE WHEN is_required IS NOT TRUE THEN counted WHEN counted > 1 THEN counted - 1 WHEN counted = 0 THEN 0 END;
+    IF unreached IS NULL AND run IS NOT NULL THEN
+        unreached := (SELECT count(*) FROM "lambda_inbox".unreached_calls($1, $5, $6, run));
+    END IF;
+    UPDATE "lambda_inbox".inbox_call SET reached_by = run, result = coalesce(unreached, 0), used_at = clock_timestamp(),
+        check_after_seconds = check_after_seconds + 1
+    WHERE (id, name, consumer) = (header.id, '', $1);
+    -- The message's open transaction keeps every version of a header, and each lookup reads them all. So a new one soon takes over.
+    IF header.id IS NULL OR header.updates >= 16 THEN
+        INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, reached_by)
+        VALUES ($1, '', prefix || '.' || to_char(coalesce(right(header.id, 8)::integer + 1, 0), 'FM00000000'), gen_random_uuid(), now(), 0,
+            coalesce(unreached, 0), clock_timestamp(), run)
+        -- Above READ COMMITTED, this turns a concurrent INSERT into a serialization failure, which the libraries retry.
+        ON CONFLICT DO NOTHING;
+    END IF;
+END $_$;
 CREATE FUNCTION lambda_inbox.readable(utf8 bytea) RETURNS text
     LANGUAGE plpgsql STABLE STRICT
     AS $$
@@ -1816,7 +2086,10 @@ BEGIN
     -- Above READ COMMITTED, the snapshot is taken no later than the claim. So if the handler takes a lock and then reads, it misses the
     -- changes of the lock's previous holder. Rust requests this check with a comment in its COMMIT query, and Node and Python call
     -- watch_locks().
-    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
+    IF current_setting('transaction_isolation') = 'read committed' THEN
+        -- Each transaction compiles every condition that it reaches, so the usual case has a short one of its own.
+        NULL;
+    ELSIF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AND (
         strpos(current_query(), '/*check locks ' || pg_current_xact_id()::text || '*/') > 0
         OR current_setting('inbox.earlier_locks', true) <> '')
     THEN
@@ -1860,8 +2133,10 @@ BEGIN
     END IF;
     -- With one flush, Rust asks to skip the wait for the disk. Only the start of the query counts, because the rest of it contains
     -- the next message's key.
-    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
-        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+    IF octet_length(NEW.fingerprint) % 32 <> 2 THEN
+        NULL;
+    ELSIF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
         -- With remote_apply, the user wants each effect to be readable on the standbys immediately.
         AND current_setting('synchronous_commit') <> 'remote_apply'
     THEN
@@ -1959,7 +2234,7 @@ BEGIN
             RAISE object_not_in_prerequisite_state USING MESSAGE = format(
                 'the attempt %s already has a result: to overwrite it, pass --replace to inboxctl', only_attempt);
         END IF;
-        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, result_kind = kind, used_at = clock_timestamp()
+        RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET result = new_result, result_kind = kind, used_at = greatest(c.used_at, clock_timestamp())
         WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
         RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at;
     END LOOP;
@@ -1996,7 +2271,8 @@ BEGIN
         RAISE object_in_use USING MESSAGE = format(
             'the attempt %s may still be running: wait %s s, and then ask the service again', $1, ceil(seconds_left));
     ELSIF is_done THEN
-        UPDATE "lambda_inbox".inbox_call SET result = $3, result_kind = $4, used_at = clock_timestamp()
+        UPDATE "lambda_inbox".inbox_call SET result = $3, result_kind = $4,
+            used_at = CASE WHEN block_reason IS NULL THEN clock_timestamp() ELSE 'infinity' END
         WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
     ELSE
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (stored.id, stored.name, stored.consumer);
@@ -2190,6 +2466,20 @@ BEGIN
     )
     SELECT t.id, t.record FROM taken AS t ORDER BY t.position;
 END $_$;
+CREATE FUNCTION lambda_inbox.undo_call(only_attempt uuid, only_consumer text DEFAULT NULL::text) RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone, message_source text, message_id text)
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET lock_timeout TO '2s'
+    AS $$
+BEGIN
+    IF NOT "lambda_inbox".may_delete_keys() THEN
+        RAISE insufficient_privilege USING MESSAGE = 'undoing a call requires the DELETE privilege on the table inbox, which the prune''s role has';
+    END IF;
+    RETURN QUERY DELETE FROM "lambda_inbox".inbox_call AS c
+    WHERE c.attempt = only_attempt AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE
+    RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id;
+    PERFORM "lambda_inbox".flush();
+END $$;
 CREATE FUNCTION lambda_inbox.unknown_calls(only_consumer text DEFAULT NULL::text, only_attempt uuid DEFAULT NULL::uuid, max_rows integer DEFAULT 1000) RETURNS TABLE(consumer text, name text, id text, attempt uuid, started_at timestamp with time zone, running_until timestamp with time zone, message_source text, message_id text)
     LANGUAGE plpgsql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -2212,6 +2502,29 @@ BEGIN
         UNION ALL
         SELECT * FROM "lambda_inbox".inbox_call AS c WHERE c.attempt = $2 AND c.result IS NULL AND (c.consumer = $1) IS NOT FALSE
     ) AS c;
+END $_$;
+CREATE FUNCTION lambda_inbox.unreached_calls(consumer text, source text, id text, run xid8) RETURNS TABLE(call_id text, name text, attempt uuid, started_at timestamp with time zone, is_unknown boolean)
+    LANGUAGE plpgsql STABLE
+    SET enable_seqscan TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
+    AS $_$
+DECLARE
+    prefix text := "lambda_inbox".call_prefix($2, $3);
+    link record;
+BEGIN
+    -- No index serves IS TRUE, so the planner uses the primary key.
+    RETURN QUERY SELECT c.id, c.name, c.attempt, c.started_at, c.result IS NULL FROM "lambda_inbox".inbox_call AS c
+    WHERE c.id = "lambda_inbox".default_call_id($2, $3) AND (c.consumer = $1 AND c.may_skip IS NULL AND (c.reached_by = $4) IS NOT TRUE) IS TRUE;
+    FOR link IN SELECT c.linked_id, c.scope FROM "lambda_inbox".inbox_call AS c
+        WHERE c.id > prefix || '/' AND c.id < prefix || '0' AND (c.consumer = $1 AND c.name = '') IS TRUE
+    LOOP
+        -- Another message may have made the call since, if this one's attempt was not done.
+        RETURN QUERY SELECT c.id, c.name, c.attempt, c.started_at, c.result IS NULL FROM "lambda_inbox".inbox_call AS c
+        WHERE (c.id, c.name) = (link.linked_id, link.scope)
+            AND ((c.consumer, c.message_source, c.message_id) = ($1, $2, "lambda_inbox".stored_id($3))
+                AND c.may_skip IS NULL AND (c.reached_by = $4) IS NOT TRUE) IS TRUE;
+    END LOOP;
 END $_$;
 CREATE FUNCTION lambda_inbox.waiting_in(consumer text, first_lane bigint, last_lane bigint, max_rows integer) RETURNS TABLE(lane bigint, id uuid, place bigint, status text, bytes integer, has_died boolean, runs_alone boolean, failed_at timestamp with time zone, pause integer)
     LANGUAGE sql STABLE
@@ -2594,9 +2907,19 @@ CREATE TABLE lambda_inbox.inbox_call (
     request_hash bytea,
     message_source text COLLATE pg_catalog."C",
     message_id text COLLATE pg_catalog."C",
-    has_written boolean DEFAULT false NOT NULL
+    has_written boolean DEFAULT false NOT NULL,
+    reached_by xid8,
+    may_skip boolean,
+    block_reason text,
+    linked_id text COLLATE pg_catalog."C"
 )
 WITH (autovacuum_vacuum_scale_factor='0.02', autovacuum_analyze_scale_factor='0.02');
+CREATE SEQUENCE lambda_inbox.inbox_callers
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
 CREATE TABLE lambda_inbox.inbox_failure (
     failed_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     id uuid DEFAULT gen_random_uuid() NOT NULL,
@@ -2723,99 +3046,132 @@ ALTER TABLE ONLY lambda_inbox.inbox_by_time ATTACH PARTITION lambda_inbox.inbox_
 ALTER TABLE ONLY lambda_inbox.inbox_by_time ATTACH PARTITION lambda_inbox.inbox_by_time_20240320 FOR VALUES FROM ('2024-03-20 00:00:00+00') TO ('2024-03-21 00:00:00+00');
 ALTER TABLE ONLY lambda_inbox.inbox_by_time ATTACH PARTITION lambda_inbox.inbox_by_time_20240321 FOR VALUES FROM ('2024-03-21 00:00:00+00') TO ('2024-03-22 00:00:00+00');
 ALTER TABLE ONLY lambda_inbox.inbox_by_time ATTACH PARTITION lambda_inbox.inbox_by_time_20240322 FOR VALUES FROM ('2024-03-22 00:00:00+00') TO ('2024-03-23 00:00:00+00');
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900', '2024-03-15 10:53:20+00', '2024-03-15 12:00:02.978015+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901', '2024-03-14 10:53:20+00', '2024-03-15 12:00:02.988121+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '31f8a6de-0c47-4b92-b7e5-68d9c0a4f213', '2024-03-10 19:46:40+00', '2024-03-15 12:00:02.99614+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'p-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.024862+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900');
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'Müller''s 7', '2024-03-14 10:53:20+00', '2024-03-15 12:00:03.04093+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901');
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'b4e0c7d2-61af-4c39-9e58-0a7d3f21c6bb', '2024-03-13 10:53:20+00', '2024-03-15 12:00:03.04338+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kinesis:orders', 'shardId-000000000003:4965041', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:03.148655+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'dynamodb:orders', '7de3041dd709b024af6f29e4fa13d341', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.198271+00', 'processed', '\x016f04c2e6dbe70e9e33c1929ec8f94529fffcbf83b55679700a332cf551ea193c00', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:orders', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:03.27592+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'rabbitmq', 'order-41', NULL, '2024-03-15 12:00:03.375466+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'activemq', 'ID:b-2-1:1:1:41', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:03.443252+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.503637+00', 'processed', '\x01f4e5b733b1f80384e9ba0667ed9135ef34027b128a5aa871d2ce3f0cad181415', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.554348+00', 'processed', '\x0123ba9b9b049303807da0ad604756c68d4ce9ffa291be78fbaf886dcc5aa8954b', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-3', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.565728+00', 'processed', '\x011c153b763c4032445a2c2bd5b96928e25d9939437f6cf663aa0b69244a2e2701', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-report-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.619628+00', 'processed', '\x010f4028ee11f3be080327a60a9859f54a819bb97ecc0ae051769606f4048fe7dd', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.655896+00', 'processed', '\x01778f0788fc14df7231b574dbbc2294209864fd52cce1d448193d08df1dfdc3fd', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'from-sql', NULL, '2024-03-15 12:00:03.674729+00', 'processed', '\x00', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:node', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:04.849062+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b70000', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:python', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:05.672039+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b70000', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:06.309098+00', 'processed', '\x015778176d1c4ab448b9310ca777710a85308cfdfce33087027544a3a0872886ef', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:06.348107+00', 'processed', '\x0163c791bbf2d524927901a2ad3eb12889c867b13d10b1bc52293bc278df4e1351', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-3', '2024-03-15 10:53:20+00', '2024-03-15 12:00:06.361726+00', 'processed', '\x011a31bfcb60fb20a8d62ad85b4546f88d882f941099ac646555183773924d9173', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:07.086517+00', 'processed', '\x016c700eeda273ccc9a8fd7b60404da9f63d0bd02120253e25df95704ebb0a2dde', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:07.135326+00', 'processed', '\x0192a2a9ef14a2d12a10457ede7bf9690f8f3b203e7cbcbd0cf04ab5ca1d596430', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-3', '2024-03-15 10:53:20+00', '2024-03-15 12:00:07.148458+00', 'processed', '\x013024e4a22524e4164db4ee4659ad4f5407779a61e8bce4be928f97dcd6d5fcbd', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-report-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:07.781124+00', 'processed', '\x017cbaf2833e6178543478c420a8b72676fdf3aabcaef6fbad3b265b43671e1333', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:07.845067+00', 'processed', '\x01716d8c772f2d095f4fc02502459bdeadda9b77236989ae7b324499a2d65ccda8', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-report-1', '2024-03-15 10:53:20+00', '2024-03-15 12:00:08.584558+00', 'processed', '\x010df7f072abc0319314c3ffbb5aebf887c4029fd390d8e4960669634a5b74e01f', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:00:08.641061+00', 'processed', '\x017e756f58478fb483b1651305afc22d5c0d31cb69b155803cfc6f32d26c20cff5', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:orders', '4:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:09.324467+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:node', '5:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:10.08374+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
-INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:python', '6:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:00:10.956796+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
-INSERT INTO lambda_inbox.inbox_by_time_20240310 VALUES ('payments', 'sqs', '31f8a6de-0c47-4b92-b7e5-68d9c0a4f213', '2024-03-10 19:46:40+00', '2024-03-15 12:00:03.094505+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
-INSERT INTO lambda_inbox.inbox_by_time_20240314 VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901', '2024-03-14 10:53:20+00', '2024-03-15 12:00:03.085979+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', NULL);
-INSERT INTO lambda_inbox.inbox_by_time_20240315 VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900', '2024-03-15 10:53:20+00', '2024-03-15 12:00:03.071832+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', NULL);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f20', 'bb6609d8-b3b4-4d56-9899-afb06be7f48b', '2024-03-15 12:00:03.546746+00', 120, 'ÿ Zoë''s \ rust', '2024-03-15 12:00:03.551598+00', 'text', NULL, '\x014e5bc8b99415f697c9048480f1387e0ee989f824dc82e45a4bacad7c687580b9', 'sqs', 'rust-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-json', '5181722c-d7b5-4b28-a1fc-56c968cb44d1', '2024-03-15 12:00:03.559965+00', 120, '{"amount": 10.50}', '2024-03-15 12:00:03.562772+00', 'text', NULL, '\x0172e518b201b8244fd8366a1a540db2f360da5cbb434e8286e9d4121e213b8255', 'sqs', 'rust-2', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-empty', 'e61f53a7-fc8e-42d1-9e04-454f5646b406', '2024-03-15 12:00:03.571581+00', 120, '', '2024-03-15 12:00:03.576526+00', 'text', NULL, '\x013f280d87fa7e3ae61b517e56bfe3f511090675a0849a7558b21195db3f6fecfe', 'sqs', 'rust-3', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-unknown', '81217320-9625-4ab3-9a21-258bb3a08519', '2024-03-15 12:00:03.58529+00', 120, NULL, NULL, NULL, NULL, '\x014be7802cfab0d4c2c06c6f1b877344ca51b50df8a54a8426a9dd6c168e172368', 'sqs', 'rust-4', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'rust-long-text', 'b549515e-d624-46aa-bc4a-ba11467dd7b6', '2024-03-15 12:00:03.643129+00', 120, 'ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ÿ Zoë''s \ 😀 rust ', '2024-03-15 12:00:03.653032+00', 'text', NULL, '\x01ada0aa2219bce5ed0b4c9a1e5e893bc044b094d528bbfac91cf0c05f6c3f73fb', 'sqs', 'rust-report-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'rust-long-json', '8b2c08f7-a3f7-405f-ab8c-0def017c9a1b', '2024-03-15 12:00:03.660939+00', 120, '[{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5}]', '2024-03-15 12:00:03.66556+00', 'json', NULL, '\x014f3ab9f31e29d780a355225a8376188e2abe2100dcf9a3479b2924ef57fcad46', 'sqs', 'rust-report-2', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f21', 'a8890e79-6af7-c45d-ab35-f4568d71e078', '2024-03-15 12:00:06.335399+00', 120, 'ÿ Zoë''s \ node', '2024-03-15 12:00:06.341751+00', 'text', NULL, '\x01b664c022463130530fb0c8fd25969aaf1b6a7d3fd20a3601bcc3c568af13f461', 'sqs', 'node-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-json', '28f99133-e321-40e4-1fe6-7df01d8698fa', '2024-03-15 12:00:06.35691+00', 120, '{"amount": 10.50}', '2024-03-15 12:00:06.359693+00', 'text', NULL, '\x01affce0168f52cd7b26ac049ef790be06bc5da5aba626a1998dae5fabd20f7072', 'sqs', 'node-2', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-empty', '061ff39e-2b65-4736-927d-e0e701ab28c3', '2024-03-15 12:00:06.364807+00', 120, '', '2024-03-15 12:00:06.366773+00', 'text', NULL, '\x01cc8f81871f889992077dee38fdfc7983477c370284458e76c47a921fa261c75b', 'sqs', 'node-3', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-unknown', 'a5e6f073-eb9c-5944-ac7a-3d10495bbc79', '2024-03-15 12:00:06.371552+00', 120, NULL, NULL, NULL, NULL, '\x01abcdef72af1b6dc007f33005283d218b9abf019dd2f3f03a27ea589ac97502a9', 'sqs', 'node-4', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f22', '91112d33-68d8-4a1f-9c74-0bd6f987d852', '2024-03-15 12:00:07.124198+00', 120, 'ÿ Zoë''s \ python', '2024-03-15 12:00:07.131711+00', 'text', NULL, '\x01fa4cf7c4e6a540f937d34475514e8b1b77ee784e868a18e13adb9f1b3ae4eff4', 'sqs', 'python-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-json', '09e81400-0a8e-419f-a26e-52c7750ad0d2', '2024-03-15 12:00:07.141557+00', 120, '{"amount": 10.50}', '2024-03-15 12:00:07.145319+00', 'text', NULL, '\x01a49e4ea41564cfc7c9d8655854e22f76c953d926e92312382963a0912eefdb2b', 'sqs', 'python-2', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-empty', '08ce1e67-19c4-45d8-98f2-3c0af32e45f7', '2024-03-15 12:00:07.152835+00', 120, '', '2024-03-15 12:00:07.155713+00', 'text', NULL, '\x01b4c23048ee4915e45195dd6897bdef3a73c59bc1222dd402d15d42108f9bd366', 'sqs', 'python-3', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-unknown', '7b564461-d480-4b08-aefd-7f1c31255289', '2024-03-15 12:00:07.162318+00', 120, NULL, NULL, NULL, NULL, '\x01c972211580482a7396c1572e66d89c7db625134c5fef158498a04e68e08221f9', 'sqs', 'python-4', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'node-long-text', '1d529eb4-138d-3202-78b7-0aec5569d815', '2024-03-15 12:00:07.811594+00', 120, 'ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ', '2024-03-15 12:00:07.81917+00', 'text', NULL, '\x01568fe60e1e3932c33ab94fbf2b07731994834ea643bc06f30bda994806c6c4aa', 'sqs', 'node-report-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'node-long-json', 'b8982abb-a7bf-8e30-5bc0-6deffec03970', '2024-03-15 12:00:07.855634+00', 120, '[{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null}]', '2024-03-15 12:00:07.859755+00', 'json', NULL, '\x012332845dd545f9fba9cc9bcecda08f7c1b1055ce7517ec3cb2e24a17d6b11213', 'sqs', 'node-report-2', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'python-long-text', 'a0a625d2-2f97-4f92-aeb8-8b6ad19d8b2f', '2024-03-15 12:00:08.628566+00', 120, 'ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ', '2024-03-15 12:00:08.636753+00', 'text', NULL, '\x017f5ec264d80f8b44a6dcd801be3131ee3684e2398b1ace27cd10c60e35c66cb7', 'sqs', 'python-report-1', false);
-INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'python-long-json', '9a423657-b7ea-4a36-a187-30afbbe4827c', '2024-03-15 12:00:08.64733+00', 120, '[{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null}]', '2024-03-15 12:00:08.651894+00', 'json', NULL, '\x011c08ca45b3edbfde94312491094f438ed7e15d7d243c43039c366a8c3f6c4275', 'sqs', 'python-report-2', false);
-INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:00:03.005431+00', '3d5f00ec-6c0c-499f-8192-6470cdca5c80', 'payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
-INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:00:03.054727+00', '790d5974-745b-47fd-80de-b1dda928f475', 'payments', 'payment-id', 'p-4', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
-INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:00:03.108046+00', '317380aa-e156-4e4d-b209-402f81de0833', 'payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('7c21902a-4c15-5854-bdc4-23e0948c6cf7', 'payments', 6, 'parked', 'kafka:orders', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'there is no such account', 1, '2024-03-15 12:00:03.289156+00', '2024-03-15 12:00:03.289156+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d2c2264617461223a226347397063323975222c2267726f7570223a2274696c6c2d3432222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a22333a34323a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:00:03.27592+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('9f5ab736-c71a-5e08-9051-d1a5a6b484f5', 'payments', 2, 'parked', 'kinesis:orders', 'shardId-000000000003:4965042', 'shardId-000000000003:4965042', 'till-42', 'there is no such account', 1, '2024-03-15 12:00:03.157555+00', '2024-03-15 12:00:03.157555+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b696e657369733a65752d63656e7472616c2d313a3131313132323232333333333a73747265616d2f6f7264657273222c2264617461223a226347397063323975222c2267726f7570223a2274696c6c2d3432222c2268656164657273223a7b7d2c226964223a22736861726449642d3030303030303030303030333a34393635303432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b696e657369733a6f7264657273227d', '2024-03-15 12:00:03.148655+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('683aa59d-3d8b-5082-8255-5232d9edcce6', 'payments', 4, 'parked', 'dynamodb:orders', '7de3041dd709b024af6f29e4fa13d342', '7de3041dd709b024af6f29e4fa13d342', '{"id":{"S":"till-42"}}', 'there is no such account', 1, '2024-03-15 12:00:03.223785+00', '2024-03-15 12:00:03.223785+00', NULL, '\x7b2261726e223a2261726e3a6177733a64796e616d6f64623a65752d63656e7472616c2d313a3131313132323232333333333a7461626c652f6f72646572732f73747265616d2f323032342d30312d30315430303a30303a30302e303030222c2264617461223a2265794a6c646d567564464e7664584a6a5a53493649434a6864334d365a486c75595731765a4749694c4341695a585a6c626e52575a584a7a61573975496a6f67496a45754d53497349434a6c646d567564453568625755694f6941695355355452564a5549697767496d463363314a6c5a326c766269493649434a6c6453316a5a573530636d46734c5445694c4341695a585a6c626e524a52434936494349335a47557a4d4451785a4751334d446c694d444930595759325a6a49355a54526d5954457a5a444d304d69497349434a6c646d567564464e7664584a6a5a5546535469493649434a68636d34365958647a4f6d5235626d4674623252694f6d56314c574e6c626e5279595777744d546f784d5445784d6a49794d6a4d7a4d7a4d36644746696247557662334a6b5a584a7a4c334e30636d5668625338794d4449304c5441784c544178564441774f6a41774f6a41774c6a41774d43497349434a6b655735686257396b596949364948736951584277636d39346157316864475644636d566864476c76626b5268644756556157316c496a6f674d5463784d4455774d4441774d437767496b746c65584d694f694237496d6c6b496a6f6765794a54496a6f67496e5270624777744e4449696658307349434a4f5a58644a6257466e5a534936494873696432686864434936494873695579493649434a7762326c7a623234696658307349434a545a5846315a57356a5a55353162574a6c63694936494349784d4441774e4449694c434169553352795a574674566d6c6c64315235634755694f694169546b565858306c4e51556446496e3139222c2267726f7570223a227b5c2269645c223a7b5c22535c223a5c2274696c6c2d34325c227d7d222c2268656164657273223a7b7d2c226964223a223764653330343164643730396230323461663666323965346661313364333432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303030302c22736f75726365223a2264796e616d6f64623a6f7264657273227d', '2024-03-15 12:00:03.198271+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('7591cc8d-ea32-507d-befa-59eb5a631f04', 'payments', 16, 'parked', 'kafka:node', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'Permanent: never', 1, '2024-03-15 12:00:04.875203+00', '2024-03-15 12:00:04.875203+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22333a34323a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a2274696c6c2d3432222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d7d', '2024-03-15 12:00:04.849062+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('c3c138d3-3f49-5e8b-a2bd-91c9b88c7496', 'payments', 9, 'failing', 'kafka:orders', '3:45:1710500000250', '3:45:1710500000250', 'till-45', 'the card was declined', 2, '2024-03-15 12:00:03.317976+00', '2024-03-15 12:00:03.333944+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304e513d3d227d2c2264617461223a225a47566a62476c755a57513d222c2267726f7570223a2274696c6c2d3435222c2268656164657273223a7b22726566223a22636930304e513d3d227d2c226964223a22333a34353a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:00:03.27592+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('108b6496-0944-5d31-9339-510657cf1481', 'payments', 12, 'parked', 'rabbitmq', 'order-42', 'order-42', NULL, 'there is no such account', 1, '2024-03-15 12:00:03.392924+00', '2024-03-15 12:00:03.392924+00', NULL, '\x7b2261726e223a2261726e3a6177733a6d713a65752d63656e7472616c2d313a3131313132323232333333333a62726f6b65723a73686f703a622d31222c2264617461223a226347397063323975222c2267726f7570223a6e756c6c2c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a226f726465722d3432222c227175657565223a226f7264657273222c2273656e744174223a6e756c6c2c22736f75726365223a227261626269746d71227d', '2024-03-15 12:00:03.375466+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('33c41a8b-c127-52f2-876b-3079402639c9', 'payments', 14, 'parked', 'activemq', 'ID:b-2-1:1:1:42', 'ID:b-2-1:1:1:42', NULL, 'there is no such account', 1, '2024-03-15 12:00:03.455438+00', '2024-03-15 12:00:03.455438+00', NULL, '\x7b2261726e223a2261726e3a6177733a6d713a65752d63656e7472616c2d313a3131313132323232333333333a62726f6b65723a73686f703a622d32222c2264617461223a226347397063323975222c2267726f7570223a6e756c6c2c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a2249443a622d322d313a313a313a3432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226163746976656d71227d', '2024-03-15 12:00:03.443252+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('ee4d8870-ad43-5d70-8323-42528d3dd56e', 'payments', 18, 'parked', 'kafka:python', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'Permanent: never', 1, '2024-03-15 12:00:05.699283+00', '2024-03-15 12:00:05.699283+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22333a34323a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a2274696c6c2d3432222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d7d', '2024-03-15 12:00:05.672039+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('6d91540e-c358-50ba-b475-860fb3942cce', 'payments', 7, 'due', 'kafka:orders', '3:43:1710500000250', '3:43:1710500000250', 'till-43', 'there is no such account', 1, '2024-03-15 12:00:03.30327+00', '2024-03-15 12:00:03.30327+00', '2024-03-15 12:15:09.10406+00', '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d773d3d227d2c2264617461223a2263473970633239754c434279645735756157356e222c2267726f7570223a2274696c6c2d3433222c2268656164657273223a7b22726566223a22636930304d773d3d227d2c226964223a22333a34333a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:00:03.27592+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('1c90802d-298b-5c89-8617-d4f95e82bf16', 'payments', 21, 'stored', 'kafka:orders', '4:53:1710500000250', '4:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:00:09.357685+00', '2024-03-15 12:00:09.357685+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d2c2264617461223a22596d566f6157356b222c2267726f7570223a22616e6e222c2268656164657273223a7b7d2c226964223a22343a35333a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', NULL, 0, NULL, NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('edf435f0-684d-510b-a0a3-404e69abddb3', 'payments', 20, 'stored', 'kafka:orders', '4:52:1710500000250', '4:52:1710500000250', 'ann', 'there is no such account', 2, '2024-03-15 12:00:09.345612+00', '2024-03-15 12:00:09.380042+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d2c2264617461223a226347397063323975222c2267726f7570223a22616e6e222c2268656164657273223a7b7d2c226964223a22343a35323a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:00:09.324467+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('2dff7280-7034-5fea-bf38-25b1c065e53b', 'payments', 8, 'due', 'kafka:orders', '3:44:1710500000250', '3:44:1710500000250', 'till-44', 'there is no such account', 1, '2024-03-15 12:00:03.310984+00', '2024-03-15 12:00:03.310984+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304e413d3d227d2c2264617461223a2263473970633239754c43426b6457553d222c2267726f7570223a2274696c6c2d3434222c2268656164657273223a7b22726566223a22636930304e413d3d227d2c226964223a22333a34343a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:00:03.27592+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('1cf60d09-d177-5e31-8f0b-cc0fee0cd594', 'payments', 24, 'stored', 'kafka:node', '5:52:1710500000250', '5:52:1710500000250', 'ann', 'Permanent: never', 2, '2024-03-15 12:00:10.128743+00', '2024-03-15 12:00:10.217055+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22353a35323a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', '2024-03-15 12:00:10.08374+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('46d7369a-b8cd-5a9b-93fa-248bb6e227df', 'payments', 25, 'stored', 'kafka:node', '5:53:1710500000250', '5:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:00:10.156295+00', '2024-03-15 12:00:10.156295+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22353a35333a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a22596d566f6157356b222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', NULL, 0, NULL, NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('464e31ad-bcf8-590c-9b84-700237db88c4', 'payments', 28, 'stored', 'kafka:python', '6:52:1710500000250', '6:52:1710500000250', 'ann', 'Permanent: never', 2, '2024-03-15 12:00:10.985818+00', '2024-03-15 12:00:11.026617+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22363a35323a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', '2024-03-15 12:00:10.956796+00', 0, '00:00:00', NULL, false, false);
-INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('14b54c87-8c8c-554c-b38a-b78a121938ca', 'payments', 29, 'stored', 'kafka:python', '6:53:1710500000250', '6:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:00:10.999228+00', '2024-03-15 12:00:10.999228+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22363a35333a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a22596d566f6157356b222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', NULL, 0, NULL, NULL, false, false);
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:kinesis:eu-central-1:111122223333:stream/orders', '2024-03-15 12:00:03.143901+00', '2024-03-15 12:00:03.143901+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:dynamodb:eu-central-1:111122223333:table/orders/stream/2024-01-01T00:00:00.000', '2024-03-15 12:00:03.191229+00', '2024-03-15 12:00:03.191229+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:mq:eu-central-1:111122223333:broker:shop:b-1', '2024-03-15 12:00:03.369967+00', '2024-03-15 12:00:03.369967+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:mq:eu-central-1:111122223333:broker:shop:b-2', '2024-03-15 12:00:03.438351+00', '2024-03-15 12:00:03.438351+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:sqs:eu-central-1:111122223333:payments', '2024-03-15 12:00:02.9703+00', '2024-03-15 12:00:03.494182+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:kafka:eu-central-1:111122223333:cluster/shop/c-1', '2024-03-15 12:00:03.270577+00', '2024-03-15 12:00:04.832631+00', false, '{"2024-03-15 12:00:00+00"}');
-INSERT INTO lambda_inbox.inbox_retention VALUES ('payments', 2419200, '2024-03-15 12:00:11.756171+00', 'prune', '2024-03-15 12:00:11.793305+00', '2024-02-04 12:00:11.350673+00');
-INSERT INTO lambda_inbox.migration VALUES (36, 'lambda-inbox', '2024-03-15 12:00:02.417291+00');
-INSERT INTO lambda_inbox.outbox VALUES ('01a2f9e4-0500-768a-a495-8550541685f6', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 2, '{"to": "Zoë", "amount": 10.50, "tags": [1e2, null]}', '{}', 0, NULL, '2024-03-15 12:00:02.978015+00', 'waiting', '2024-03-15 12:00:02.978015+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('01a2f4bd-a900-790a-b71b-bf885a3695c8', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 4, 'plain text', '{}', 0, NULL, '2024-03-15 12:00:02.988121+00', 'waiting', '2024-03-15 12:00:02.988121+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('01a2e212-9b80-7acb-a781-15ba5d44a109', 'arn:aws:sqs:eu-central-1:111122223333:invoices', NULL, NULL, 'paid', '{"amount": 12}', 0, NULL, '2024-03-15 12:00:02.99614+00', 'waiting', '2024-03-15 12:00:02.99614+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-7e81-beeb-ee3f57449102', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 6, '{"to": "Zoë", "amount": 10.50, "tags": [1e2, null]}', '{}', 0, NULL, '2024-03-15 12:00:03.024862+00', 'waiting', '2024-03-15 12:00:03.024862+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-754a-84c4-50ed545d8ece', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 8, 'plain text', '{}', 0, NULL, '2024-03-15 12:00:03.04093+00', 'waiting', '2024-03-15 12:00:03.04093+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-73d9-aebc-14d55454aea6', 'arn:aws:sqs:eu-central-1:111122223333:invoices', NULL, NULL, 'paid', '{"amount": 12}', 0, NULL, '2024-03-15 12:00:03.04338+00', 'waiting', '2024-03-15 12:00:03.04338+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('ffffc6fd-b4c4-75c1-850c-0e338438324f', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 12, 'thé', '{}', 0, NULL, '2024-03-15 12:00:09.324467+00', 'waiting', '2024-03-15 12:00:09.324467+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('ffff1dc9-81cd-7e73-8faa-7b7fa92f58a6', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 14, 'thé', '{"traceparent": "00-df8e1aac82afb45ed951d7082319b6f1-d117f056cee2b079-01"}', 0, NULL, '2024-03-15 12:00:10.08374+00', 'waiting', '2024-03-15 12:00:10.08374+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox VALUES ('ffff0f50-2664-7a3c-8ed7-1f18028ef5c7', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 16, 'thé', '{"traceparent": "00-fa927351fb7885f3d9258bb59fb05887-6ab3da9eb519f9b3-01"}', 0, NULL, '2024-03-15 12:00:10.956796+00', 'waiting', '2024-03-15 12:00:10.956796+00', 0, NULL, NULL);
-INSERT INTO lambda_inbox.outbox_salt VALUES (true, '2024-03-15 12:00:02.417291 lambda_inbox');
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900', '2024-03-15 10:53:20+00', '2024-03-15 12:01:21.602496+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901', '2024-03-14 10:53:20+00', '2024-03-15 12:01:21.714522+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', '31f8a6de-0c47-4b92-b7e5-68d9c0a4f213', '2024-03-10 19:46:40+00', '2024-03-15 12:01:21.766688+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'p-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:21.86422+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900');
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'Müller''s 7', '2024-03-14 10:53:20+00', '2024-03-15 12:01:21.942494+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901');
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'payment-id', 'b4e0c7d2-61af-4c39-9e58-0a7d3f21c6bb', '2024-03-13 10:53:20+00', '2024-03-15 12:01:21.945948+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kinesis:orders', 'shardId-000000000003:4965041', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:22.222301+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'dynamodb:orders', '7de3041dd709b024af6f29e4fa13d341', '2024-03-15 10:53:20+00', '2024-03-15 12:01:22.36651+00', 'processed', '\x016f04c2e6dbe70e9e33c1929ec8f94529fffcbf83b55679700a332cf551ea193c00', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:orders', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:22.533919+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'rabbitmq', 'order-41', NULL, '2024-03-15 12:01:22.808308+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'activemq', 'ID:b-2-1:1:1:41', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:22.927117+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b700', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:23.028578+00', 'processed', '\x01f4e5b733b1f80384e9ba0667ed9135ef34027b128a5aa871d2ce3f0cad181415', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:23.080987+00', 'processed', '\x0123ba9b9b049303807da0ad604756c68d4ce9ffa291be78fbaf886dcc5aa8954b', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-3', '2024-03-15 10:53:20+00', '2024-03-15 12:01:23.103418+00', 'processed', '\x011c153b763c4032445a2c2bd5b96928e25d9939437f6cf663aa0b69244a2e2701', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'rust-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:23.452926+00', 'processed', '\x01778f0788fc14df7231b574dbbc2294209864fd52cce1d448193d08df1dfdc3fd', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'from-sql', NULL, '2024-03-15 12:01:23.531931+00', 'processed', '\x00', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:node', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:26.003477+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b70000', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:python', '3:41:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:27.063536+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b70000', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:28.332756+00', 'processed', '\x015778176d1c4ab448b9310ca777710a85308cfdfce33087027544a3a0872886ef', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:28.402366+00', 'processed', '\x0163c791bbf2d524927901a2ad3eb12889c867b13d10b1bc52293bc278df4e1351', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-3', '2024-03-15 10:53:20+00', '2024-03-15 12:01:28.426127+00', 'processed', '\x011a31bfcb60fb20a8d62ad85b4546f88d882f941099ac646555183773924d9173', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:29.783894+00', 'processed', '\x016c700eeda273ccc9a8fd7b60404da9f63d0bd02120253e25df95704ebb0a2dde', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:29.883915+00', 'processed', '\x0192a2a9ef14a2d12a10457ede7bf9690f8f3b203e7cbcbd0cf04ab5ca1d596430', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-3', '2024-03-15 10:53:20+00', '2024-03-15 12:01:29.900752+00', 'processed', '\x013024e4a22524e4164db4ee4659ad4f5407779a61e8bce4be928f97dcd6d5fcbd', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-report-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:31.204253+00', 'processed', '\x017cbaf2833e6178543478c420a8b72676fdf3aabcaef6fbad3b265b43671e1333', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'node-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:31.307334+00', 'processed', '\x01716d8c772f2d095f4fc02502459bdeadda9b77236989ae7b324499a2d65ccda8', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-report-1', '2024-03-15 10:53:20+00', '2024-03-15 12:01:32.40669+00', 'processed', '\x010df7f072abc0319314c3ffbb5aebf887c4029fd390d8e4960669634a5b74e01f', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'sqs', 'python-report-2', '2024-03-15 10:53:20+00', '2024-03-15 12:01:32.519821+00', 'processed', '\x017e756f58478fb483b1651305afc22d5c0d31cb69b155803cfc6f32d26c20cff5', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:orders', '4:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:33.645586+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:node', '5:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:35.050544+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
+INSERT INTO lambda_inbox.inbox VALUES ('payments', 'kafka:python', '6:51:1710500000250', '2024-03-15 10:53:20.25+00', '2024-03-15 12:01:36.518241+00', 'processed', '\x01da45b8e2d4272d7ea02ee2b79c896cca9ed37722639d8e7fbd4f3fae857886b7', NULL);
+INSERT INTO lambda_inbox.inbox_by_time_20240310 VALUES ('payments', 'sqs', '31f8a6de-0c47-4b92-b7e5-68d9c0a4f213', '2024-03-10 19:46:40+00', '2024-03-15 12:01:22.072501+00', 'processed', '\x0157704e6bd745a76ad94bf0e397c5cffeb506024b127ebda95bedab43f8f8cbe7', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e902');
+INSERT INTO lambda_inbox.inbox_by_time_20240314 VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e901', '2024-03-14 10:53:20+00', '2024-03-15 12:01:22.05306+00', 'processed', '\x01c9ecf5e54c7b3f2640ecca21f96d4c3625a2b7935104f41c5ede29935a9e52c9', NULL);
+INSERT INTO lambda_inbox.inbox_by_time_20240315 VALUES ('payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e900', '2024-03-15 10:53:20+00', '2024-03-15 12:01:22.014486+00', 'processed', '\x01f7da016cde4c468441213960fb00c4eb4c8e14313c0e5c6e03d8a90ab64c5016', NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#4b1691bf10384fe54490d67239b644b9.00000000', '921d5227-1a1f-4ed0-ac88-2b90bef5880e', '2024-03-15 12:01:23.052152+00', 0, '0', '2024-03-15 12:01:23.068637+00', NULL, NULL, NULL, NULL, NULL, false, '825', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#4b1691bf10384fe54490d67239b644b9/93fd1de101bc04bfdf705b2af9431427', '8ef91d42-fdd1-4fa0-9674-9f5691dcb947', '2024-03-15 12:01:23.052152+00', 0, '', '2024-03-15 12:01:23.070341+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f20');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f20', '6f454755-6d8d-4409-a1fe-f7d439d2728c', '2024-03-15 12:01:23.069635+00', 120, 'ÿ Zoë''s \ rust', '2024-03-15 12:01:23.07927+00', 'text', NULL, '\x014e5bc8b99415f697c9048480f1387e0ee989f824dc82e45a4bacad7c687580b9', 'sqs', 'rust-1', false, '825', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#57edb76c47060bccc519fac19eab6efc.00000000', '96548588-a334-4f67-baa7-c8f7f40931cb', '2024-03-15 12:01:23.089781+00', 0, '0', '2024-03-15 12:01:23.093876+00', NULL, NULL, NULL, NULL, NULL, false, '828', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#57edb76c47060bccc519fac19eab6efc/3368d68cbc40891d172c8a9480b27d38', 'ba5dcfcf-f037-40ae-878b-fb275ff7d738', '2024-03-15 12:01:23.089781+00', 0, '', '2024-03-15 12:01:23.098881+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'rust-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-json', '43f52be2-fb98-4a71-b948-a805144212d0', '2024-03-15 12:01:23.094309+00', 120, '{"amount": 10.50}', '2024-03-15 12:01:23.102087+00', 'text', NULL, '\x0172e518b201b8244fd8366a1a540db2f360da5cbb434e8286e9d4121e213b8255', 'sqs', 'rust-2', false, '828', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#9f0dae63719daefd008bc91f2bff0560.00000000', 'db571c24-8356-4283-86a2-131ac08e32a1', '2024-03-15 12:01:23.112626+00', 0, '0', '2024-03-15 12:01:23.115018+00', NULL, NULL, NULL, NULL, NULL, false, '831', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#9f0dae63719daefd008bc91f2bff0560/b82408890bcb6fb20ed78589cce17b52', 'bef89fb6-f329-4475-b2c0-40cf72809b79', '2024-03-15 12:01:23.112626+00', 0, '', '2024-03-15 12:01:23.115609+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'rust-empty');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-empty', '71ea2ac5-11ff-4707-ba95-19d59d2ff0ee', '2024-03-15 12:01:23.115385+00', 120, '', '2024-03-15 12:01:23.12095+00', 'text', NULL, '\x013f280d87fa7e3ae61b517e56bfe3f511090675a0849a7558b21195db3f6fecfe', 'sqs', 'rust-3', false, '831', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#af5ba579ea6b920d251cdf68df8adc57.00000000', '6a70580e-8970-4498-af85-fb9dee4347ec', '2024-03-15 12:01:23.126961+00', 0, '0', '2024-03-15 12:01:23.128632+00', NULL, NULL, NULL, NULL, NULL, false, '834', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'rust-unknown', 'eccedcd2-0826-4647-997b-10ed2d426043', '2024-03-15 12:01:23.128917+00', 120, NULL, NULL, NULL, NULL, '\x014be7802cfab0d4c2c06c6f1b877344ca51b50df8a54a8426a9dd6c168e172368', 'sqs', 'rust-4', false, '834', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#af5ba579ea6b920d251cdf68df8adc57/e24a89a8045e6bcd7e5fce9802055711', '9fbe1b80-1df4-4418-8c56-85ed244d5601', '2024-03-15 12:01:23.126961+00', 0, '', '2024-03-15 12:01:23.131841+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'rust-unknown');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#1873ab598ececd29e42f3d5c4add691a/56d06bc50fb385e4e55c1fe51f500001', '482be6e4-8660-4971-95ee-17bcdebcd2a2', '2024-03-15 12:01:23.385093+00', 0, '', '2024-03-15 12:01:23.394386+00', NULL, 'report', NULL, NULL, NULL, false, NULL, NULL, NULL, 'rust-long-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f22', 'c8eae0d3-eef8-4d22-94d0-d3c60297949e', '2024-03-15 12:01:29.868918+00', 120, 'ÿ Zoë''s \ python', '2024-03-15 12:01:29.875762+00', 'text', NULL, '\x01fa4cf7c4e6a540f937d34475514e8b1b77ee784e868a18e13adb9f1b3ae4eff4', 'sqs', 'python-1', false, '868', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#1873ab598ececd29e42f3d5c4add691a.00000000', '45b69530-3112-4a3e-93b7-dfaf47d66564', '2024-03-15 12:01:23.385093+00', 1, '0', '2024-03-15 12:01:23.504488+00', NULL, NULL, NULL, NULL, NULL, false, '841', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'rust-long-json', 'd484677f-b25f-4d59-8048-c10ef706a767', '2024-03-15 12:01:23.389875+00', 120, '[{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5},{"by":"\"Zoë\" \\ 😀 rust","note":null,"rate":0.5}]', '2024-03-15 12:01:23.504863+00', 'json', NULL, '\x014f3ab9f31e29d780a355225a8376188e2abe2100dcf9a3479b2924ef57fcad46', 'sqs', 'rust-report-2', false, '841', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#86e77a45ea02703d0236600f38e5c468.00000000', '7b37658c-da18-4b24-b24b-b93771584fbb', '2024-03-15 12:01:28.36366+00', 0, '0', '2024-03-15 12:01:28.381671+00', NULL, NULL, NULL, NULL, NULL, false, '857', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#86e77a45ea02703d0236600f38e5c468/ad931e48c9c7ae01734b831fd70bbafe', '1e68db12-5ea1-4d6c-a2a1-b1e6f683cbc8', '2024-03-15 12:01:28.36366+00', 0, '', '2024-03-15 12:01:28.384963+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f21');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f21', 'dc2d0258-321a-aa17-12a9-b6e577c392d4', '2024-03-15 12:01:28.383508+00', 120, 'ÿ Zoë''s \ node', '2024-03-15 12:01:28.39232+00', 'text', NULL, '\x01b664c022463130530fb0c8fd25969aaf1b6a7d3fd20a3601bcc3c568af13f461', 'sqs', 'node-1', false, '857', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#dc651751f87a218aaf6b3fd6760b6ea5.00000000', '3aeefa28-342b-4c2e-ae6e-927fa829a1d8', '2024-03-15 12:01:28.413135+00', 0, '0', '2024-03-15 12:01:28.41552+00', NULL, NULL, NULL, NULL, NULL, false, '860', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#dc651751f87a218aaf6b3fd6760b6ea5/3ad711616aa596e20e04b57e254af82f', 'c68f3836-4ed6-4129-bf9d-374e2aceb74b', '2024-03-15 12:01:28.413135+00', 0, '', '2024-03-15 12:01:28.416051+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'node-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-json', 'fe05dff7-0f76-6ae9-0c11-a4288a05e4ea', '2024-03-15 12:01:28.415875+00', 120, '{"amount": 10.50}', '2024-03-15 12:01:28.421922+00', 'text', NULL, '\x01affce0168f52cd7b26ac049ef790be06bc5da5aba626a1998dae5fabd20f7072', 'sqs', 'node-2', false, '860', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#264ec8bcb5a9b948bfe7257a8b374518.00000000', '20d3a235-2a7a-4ba5-9ff2-8bf38aadb824', '2024-03-15 12:01:28.432151+00', 0, '0', '2024-03-15 12:01:28.434568+00', NULL, NULL, NULL, NULL, NULL, false, '863', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#264ec8bcb5a9b948bfe7257a8b374518/c2407d9817e3579840101ef24612ee07', 'd2a3b2e5-2cc4-4f24-bda0-4f83673618db', '2024-03-15 12:01:28.432151+00', 0, '', '2024-03-15 12:01:28.435135+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'node-empty');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-empty', '401142a8-c1bb-2840-83f0-a66770234684', '2024-03-15 12:01:28.434927+00', 120, '', '2024-03-15 12:01:28.438271+00', 'text', NULL, '\x01cc8f81871f889992077dee38fdfc7983477c370284458e76c47a921fa261c75b', 'sqs', 'node-3', false, '863', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#906057ba211da39a98a6da02593baf4e.00000000', '36d78564-bbeb-47d9-bb9d-0142057e5fc3', '2024-03-15 12:01:28.444861+00', 0, '0', '2024-03-15 12:01:28.446983+00', NULL, NULL, NULL, NULL, NULL, false, '866', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'node-unknown', '4b3ea037-3047-c3b3-eb1b-601b6fc559e3', '2024-03-15 12:01:28.447314+00', 120, NULL, NULL, NULL, NULL, '\x01abcdef72af1b6dc007f33005283d218b9abf019dd2f3f03a27ea589ac97502a9', 'sqs', 'node-4', false, '866', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#906057ba211da39a98a6da02593baf4e/9db9637fb3c6ee3cfd022feae1248f35', 'd0662960-0588-4eff-9292-93771c7fffda', '2024-03-15 12:01:28.444861+00', 0, '', '2024-03-15 12:01:28.447475+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'node-unknown');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#28e6b40578c1422d377491870a795aab.00000000', '3fa08e66-accd-4794-9b49-ad74cd1c9960', '2024-03-15 12:01:29.822513+00', 0, '0', '2024-03-15 12:01:29.867629+00', NULL, NULL, NULL, NULL, NULL, false, '868', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#28e6b40578c1422d377491870a795aab/71be37506c694cf1ab0e54f955031ae3', '0aa64ac4-9229-405d-83ac-dcb21ceb1716', '2024-03-15 12:01:29.822513+00', 0, '', '2024-03-15 12:01:29.869576+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, '5e0b7a41-c2d9-4f68-a3b1-9d47e6c08f22');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#737dc656a29f799628128c9570ea3d06.00000000', '43e00606-9a76-48fb-99a6-2d1c10c2503a', '2024-03-15 12:01:29.890515+00', 0, '0', '2024-03-15 12:01:29.892561+00', NULL, NULL, NULL, NULL, NULL, false, '871', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#737dc656a29f799628128c9570ea3d06/5dae379357937c2a643b8c07196ac8c2', 'a38aa0bb-6ced-4973-b6da-2962b915046a', '2024-03-15 12:01:29.890515+00', 0, '', '2024-03-15 12:01:29.893091+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'python-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-json', '06175b85-39ea-4e8e-b2b0-8f6354ed48f5', '2024-03-15 12:01:29.89292+00', 120, '{"amount": 10.50}', '2024-03-15 12:01:29.898077+00', 'text', NULL, '\x01a49e4ea41564cfc7c9d8655854e22f76c953d926e92312382963a0912eefdb2b', 'sqs', 'python-2', false, '871', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#c9e5decb2e23cee52a079feea17e4f81.00000000', '152e1638-b06d-4dce-bfb1-bb41202e1d75', '2024-03-15 12:01:29.907952+00', 0, '0', '2024-03-15 12:01:29.909729+00', NULL, NULL, NULL, NULL, NULL, false, '874', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#c9e5decb2e23cee52a079feea17e4f81/c3206f417117c406022e41da62a0fb6c', '8e05ebc8-62d6-44f8-b683-d1994a4a8526', '2024-03-15 12:01:29.907952+00', 0, '', '2024-03-15 12:01:29.910198+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'python-empty');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-empty', '3dca8633-016d-45fe-9e5f-f013619c9e89', '2024-03-15 12:01:29.910014+00', 120, '', '2024-03-15 12:01:29.918641+00', 'text', NULL, '\x01b4c23048ee4915e45195dd6897bdef3a73c59bc1222dd402d15d42108f9bd366', 'sqs', 'python-3', false, '874', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#7be1a55e24633f9baa3f0cf86a983821.00000000', 'e7f502ff-a9e8-47df-9b76-afbf570c819b', '2024-03-15 12:01:29.928594+00', 0, '0', '2024-03-15 12:01:29.930286+00', NULL, NULL, NULL, NULL, NULL, false, '877', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'charge', 'python-unknown', '35f68ac5-8eb3-442c-9295-3639802324fb', '2024-03-15 12:01:29.93494+00', 120, NULL, NULL, NULL, NULL, '\x01c972211580482a7396c1572e66d89c7db625134c5fef158498a04e68e08221f9', 'sqs', 'python-4', false, '877', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#7be1a55e24633f9baa3f0cf86a983821/ce5b0b77db6e6257318ce8c3f8f3c8ea', 'be1e04dd-b7b0-44ea-be7a-7f0c923ae035', '2024-03-15 12:01:29.928594+00', 0, '', '2024-03-15 12:01:29.935257+00', NULL, 'charge', NULL, NULL, NULL, false, NULL, NULL, NULL, 'python-unknown');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#0fdf30ab3ae760aac7e2da73a02da999.00000000', 'fb9086f3-0989-4e09-ae37-24d194d37fb1', '2024-03-15 12:01:31.245996+00', 0, '0', '2024-03-15 12:01:31.2719+00', NULL, NULL, NULL, NULL, NULL, false, '886', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'node-long-text', '19cce3e0-db3a-75d7-af21-5f802c67d4ed', '2024-03-15 12:01:31.272772+00', 120, 'ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ÿ Zoë''s \ 😀 node ', '2024-03-15 12:01:31.290809+00', 'text', NULL, '\x01568fe60e1e3932c33ab94fbf2b07731994834ea643bc06f30bda994806c6c4aa', 'sqs', 'node-report-1', false, '886', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#0fdf30ab3ae760aac7e2da73a02da999/db84e8ce9ea519a78eac196e05793c2a', '0cd22926-512f-400a-9e3b-6ae9fa92cbd0', '2024-03-15 12:01:31.245996+00', 0, '', '2024-03-15 12:01:31.273365+00', NULL, 'report', NULL, NULL, NULL, false, NULL, NULL, NULL, 'node-long-text');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#bff87a6c33d54ffe189c9783b43c865a.00000000', '13a3fac7-d6b6-402d-bad0-80ebc34967ec', '2024-03-15 12:01:31.322368+00', 0, '0', '2024-03-15 12:01:31.325039+00', NULL, NULL, NULL, NULL, NULL, false, '889', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#bff87a6c33d54ffe189c9783b43c865a/3c23b5f282aef815d72f0d0fbe15a0fe', '05026d90-3c84-4466-b402-5dc2a43cfcbe', '2024-03-15 12:01:31.322368+00', 0, '', '2024-03-15 12:01:31.325494+00', NULL, 'report', NULL, NULL, NULL, false, NULL, NULL, NULL, 'node-long-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'node-long-json', '59050e43-b5fe-7498-81ac-186dcfa8dc2c', '2024-03-15 12:01:31.32535+00', 120, '[{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 node","rate":0.5,"note":null}]', '2024-03-15 12:01:31.342286+00', 'json', NULL, '\x012332845dd545f9fba9cc9bcecda08f7c1b1055ce7517ec3cb2e24a17d6b11213', 'sqs', 'node-report-2', false, '889', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#bf28e4ba59e31e893961f2ec42709388.00000000', 'dea8d5ce-3ce3-40a3-9a43-8c3339286c85', '2024-03-15 12:01:32.46703+00', 0, '0', '2024-03-15 12:01:32.492093+00', NULL, NULL, NULL, NULL, NULL, false, '892', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#bf28e4ba59e31e893961f2ec42709388/62033b7f77164a42800ec45c0eab7dd4', '4247f7a8-f41a-42f1-a78a-58c11b24d7ab', '2024-03-15 12:01:32.46703+00', 0, '', '2024-03-15 12:01:32.493396+00', NULL, 'report', NULL, NULL, NULL, false, NULL, NULL, NULL, 'python-long-text');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'python-long-text', 'db584244-4dce-4ba9-b7fb-a2495648da07', '2024-03-15 12:01:32.492838+00', 120, 'ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ÿ Zoë''s \ 😀 python ', '2024-03-15 12:01:32.507713+00', 'text', NULL, '\x017f5ec264d80f8b44a6dcd801be3131ee3684e2398b1ace27cd10c60e35c66cb7', 'sqs', 'python-report-1', false, '892', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#da5739ecfe0f1b13e03815cd1b4a88cd.00000000', '1c3b6bdc-5bba-4b78-8a2f-af7af87c94c0', '2024-03-15 12:01:32.52439+00', 0, '0', '2024-03-15 12:01:32.526153+00', NULL, NULL, NULL, NULL, NULL, false, '895', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', '', 'key:#da5739ecfe0f1b13e03815cd1b4a88cd/723a37cd3286ceed0c120e9c5dcc6439', 'a2bdd68c-072b-4480-ad8d-5131c35dc257', '2024-03-15 12:01:32.52439+00', 0, '', '2024-03-15 12:01:32.539998+00', NULL, 'report', NULL, NULL, NULL, false, NULL, NULL, NULL, 'python-long-json');
+INSERT INTO lambda_inbox.inbox_call VALUES ('payments', 'report', 'python-long-json', 'd1865fbd-dc88-4936-adf6-d83e93d42f27', '2024-03-15 12:01:32.53959+00', 120, '[{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null},{"by":"\"Zoë\" \\ 😀 python","rate":0.5,"note":null}]', '2024-03-15 12:01:32.548485+00', 'json', NULL, '\x011c08ca45b3edbfde94312491094f438ed7e15d7d243c43039c366a8c3f6c4275', 'sqs', 'python-report-2', false, '895', NULL, NULL, NULL);
+INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:01:21.807779+00', '99e471ac-e8e4-45cb-82dd-4cb4bd0942ef', 'payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
+INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:01:21.968407+00', '2576f256-d540-47c3-8634-a415fc3b016e', 'payments', 'payment-id', 'p-4', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
+INSERT INTO lambda_inbox.inbox_failure VALUES ('2024-03-15 12:01:22.138552+00', '501729fc-ab81-4b68-a57d-824c6e03a9f7', 'payments', 'sqs', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', '7c1e52a0-93bd-4f06-8a41-d2f0b6c5e903', 'failed', NULL, 'the card was declined', 1, NULL);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('7c21902a-4c15-5854-bdc4-23e0948c6cf7', 'payments', 6, 'parked', 'kafka:orders', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'there is no such account', 1, '2024-03-15 12:01:22.586579+00', '2024-03-15 12:01:22.586579+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d2c2264617461223a226347397063323975222c2267726f7570223a2274696c6c2d3432222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a22333a34323a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:01:22.533919+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('9f5ab736-c71a-5e08-9051-d1a5a6b484f5', 'payments', 2, 'parked', 'kinesis:orders', 'shardId-000000000003:4965042', 'shardId-000000000003:4965042', 'till-42', 'there is no such account', 1, '2024-03-15 12:01:22.266541+00', '2024-03-15 12:01:22.266541+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b696e657369733a65752d63656e7472616c2d313a3131313132323232333333333a73747265616d2f6f7264657273222c2264617461223a226347397063323975222c2267726f7570223a2274696c6c2d3432222c2268656164657273223a7b7d2c226964223a22736861726449642d3030303030303030303030333a34393635303432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b696e657369733a6f7264657273227d', '2024-03-15 12:01:22.222301+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('683aa59d-3d8b-5082-8255-5232d9edcce6', 'payments', 4, 'parked', 'dynamodb:orders', '7de3041dd709b024af6f29e4fa13d342', '7de3041dd709b024af6f29e4fa13d342', '{"id":{"S":"till-42"}}', 'there is no such account', 1, '2024-03-15 12:01:22.426495+00', '2024-03-15 12:01:22.426495+00', NULL, '\x7b2261726e223a2261726e3a6177733a64796e616d6f64623a65752d63656e7472616c2d313a3131313132323232333333333a7461626c652f6f72646572732f73747265616d2f323032342d30312d30315430303a30303a30302e303030222c2264617461223a2265794a6c646d567564464e7664584a6a5a53493649434a6864334d365a486c75595731765a4749694c4341695a585a6c626e52575a584a7a61573975496a6f67496a45754d53497349434a6c646d567564453568625755694f6941695355355452564a5549697767496d463363314a6c5a326c766269493649434a6c6453316a5a573530636d46734c5445694c4341695a585a6c626e524a52434936494349335a47557a4d4451785a4751334d446c694d444930595759325a6a49355a54526d5954457a5a444d304d69497349434a6c646d567564464e7664584a6a5a5546535469493649434a68636d34365958647a4f6d5235626d4674623252694f6d56314c574e6c626e5279595777744d546f784d5445784d6a49794d6a4d7a4d7a4d36644746696247557662334a6b5a584a7a4c334e30636d5668625338794d4449304c5441784c544178564441774f6a41774f6a41774c6a41774d43497349434a6b655735686257396b596949364948736951584277636d39346157316864475644636d566864476c76626b5268644756556157316c496a6f674d5463784d4455774d4441774d437767496b746c65584d694f694237496d6c6b496a6f6765794a54496a6f67496e5270624777744e4449696658307349434a4f5a58644a6257466e5a534936494873696432686864434936494873695579493649434a7762326c7a623234696658307349434a545a5846315a57356a5a55353162574a6c63694936494349784d4441774e4449694c434169553352795a574674566d6c6c64315235634755694f694169546b565858306c4e51556446496e3139222c2267726f7570223a227b5c2269645c223a7b5c22535c223a5c2274696c6c2d34325c227d7d222c2268656164657273223a7b7d2c226964223a223764653330343164643730396230323461663666323965346661313364333432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303030302c22736f75726365223a2264796e616d6f64623a6f7264657273227d', '2024-03-15 12:01:22.36651+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('7591cc8d-ea32-507d-befa-59eb5a631f04', 'payments', 16, 'parked', 'kafka:node', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'Permanent: never', 1, '2024-03-15 12:01:26.044854+00', '2024-03-15 12:01:26.044854+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22333a34323a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a2274696c6c2d3432222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d7d', '2024-03-15 12:01:26.003477+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('c3c138d3-3f49-5e8b-a2bd-91c9b88c7496', 'payments', 9, 'failing', 'kafka:orders', '3:45:1710500000250', '3:45:1710500000250', 'till-45', 'the card was declined', 2, '2024-03-15 12:01:22.687653+00', '2024-03-15 12:01:22.735743+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304e513d3d227d2c2264617461223a225a47566a62476c755a57513d222c2267726f7570223a2274696c6c2d3435222c2268656164657273223a7b22726566223a22636930304e513d3d227d2c226964223a22333a34353a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:01:22.533919+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('108b6496-0944-5d31-9339-510657cf1481', 'payments', 12, 'parked', 'rabbitmq', 'order-42', 'order-42', NULL, 'there is no such account', 1, '2024-03-15 12:01:22.839425+00', '2024-03-15 12:01:22.839425+00', NULL, '\x7b2261726e223a2261726e3a6177733a6d713a65752d63656e7472616c2d313a3131313132323232333333333a62726f6b65723a73686f703a622d31222c2264617461223a226347397063323975222c2267726f7570223a6e756c6c2c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a226f726465722d3432222c227175657565223a226f7264657273222c2273656e744174223a6e756c6c2c22736f75726365223a227261626269746d71227d', '2024-03-15 12:01:22.808308+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('33c41a8b-c127-52f2-876b-3079402639c9', 'payments', 14, 'parked', 'activemq', 'ID:b-2-1:1:1:42', 'ID:b-2-1:1:1:42', NULL, 'there is no such account', 1, '2024-03-15 12:01:22.952892+00', '2024-03-15 12:01:22.952892+00', NULL, '\x7b2261726e223a2261726e3a6177733a6d713a65752d63656e7472616c2d313a3131313132323232333333333a62726f6b65723a73686f703a622d32222c2264617461223a226347397063323975222c2267726f7570223a6e756c6c2c2268656164657273223a7b22726566223a22636930304d673d3d227d2c226964223a2249443a622d322d313a313a313a3432222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226163746976656d71227d', '2024-03-15 12:01:22.927117+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('ee4d8870-ad43-5d70-8323-42528d3dd56e', 'payments', 18, 'parked', 'kafka:python', '3:42:1710500000250', '3:42:1710500000250', 'till-42', 'Permanent: never', 1, '2024-03-15 12:01:27.084084+00', '2024-03-15 12:01:27.084084+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22333a34323a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a2274696c6c2d3432222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b22726566223a22636930304d673d3d227d2c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d673d3d227d7d', '2024-03-15 12:01:27.063536+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('6d91540e-c358-50ba-b475-860fb3942cce', 'payments', 7, 'due', 'kafka:orders', '3:43:1710500000250', '3:43:1710500000250', 'till-43', 'there is no such account', 1, '2024-03-15 12:01:22.638661+00', '2024-03-15 12:01:22.638661+00', '2024-03-15 12:16:33.362524+00', '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304d773d3d227d2c2264617461223a2263473970633239754c434279645735756157356e222c2267726f7570223a2274696c6c2d3433222c2268656164657273223a7b22726566223a22636930304d773d3d227d2c226964223a22333a34333a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:01:22.533919+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('1c90802d-298b-5c89-8617-d4f95e82bf16', 'payments', 21, 'stored', 'kafka:orders', '4:53:1710500000250', '4:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:01:33.698507+00', '2024-03-15 12:01:33.698507+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d2c2264617461223a22596d566f6157356b222c2267726f7570223a22616e6e222c2268656164657273223a7b7d2c226964223a22343a35333a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', NULL, 0, NULL, NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('edf435f0-684d-510b-a0a3-404e69abddb3', 'payments', 20, 'stored', 'kafka:orders', '4:52:1710500000250', '4:52:1710500000250', 'ann', 'there is no such account', 2, '2024-03-15 12:01:33.666385+00', '2024-03-15 12:01:33.755789+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d2c2264617461223a226347397063323975222c2267726f7570223a22616e6e222c2268656164657273223a7b7d2c226964223a22343a35323a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:01:33.645586+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('2dff7280-7034-5fea-bf38-25b1c065e53b', 'payments', 8, 'due', 'kafka:orders', '3:44:1710500000250', '3:44:1710500000250', 'till-44', 'there is no such account', 1, '2024-03-15 12:01:22.658543+00', '2024-03-15 12:01:22.658543+00', NULL, '\x7b2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2261747472696275746573223a7b224b61666b614b6579223a2264476c73624330304e413d3d227d2c2264617461223a2263473970633239754c43426b6457553d222c2267726f7570223a2274696c6c2d3434222c2268656164657273223a7b22726566223a22636930304e413d3d227d2c226964223a22333a34343a31373130353030303030323530222c227175657565223a226f7264657273222c2273656e744174223a313731303530303030303235302c22736f75726365223a226b61666b613a6f7264657273227d', '2024-03-15 12:01:22.533919+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('1cf60d09-d177-5e31-8f0b-cc0fee0cd594', 'payments', 24, 'stored', 'kafka:node', '5:52:1710500000250', '5:52:1710500000250', 'ann', 'Permanent: never', 2, '2024-03-15 12:01:35.142964+00', '2024-03-15 12:01:35.345308+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22353a35323a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', '2024-03-15 12:01:35.050544+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('46d7369a-b8cd-5a9b-93fa-248bb6e227df', 'payments', 25, 'stored', 'kafka:node', '5:53:1710500000250', '5:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:01:35.169022+00', '2024-03-15 12:01:35.169022+00', NULL, '\x7b22736f75726365223a226b61666b613a6e6f6465222c226964223a22353a35333a31373130353030303030323530222c227175657565223a226e6f6465222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a22596d566f6157356b222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', NULL, 0, NULL, NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('464e31ad-bcf8-590c-9b84-700237db88c4', 'payments', 28, 'stored', 'kafka:python', '6:52:1710500000250', '6:52:1710500000250', 'ann', 'Permanent: never', 2, '2024-03-15 12:01:36.551722+00', '2024-03-15 12:01:36.603787+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22363a35323a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a226347397063323975222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', '2024-03-15 12:01:36.518241+00', 0, '00:00:00', NULL, false, false);
+INSERT INTO lambda_inbox.inbox_parked OVERRIDING SYSTEM VALUE VALUES ('14b54c87-8c8c-554c-b38a-b78a121938ca', 'payments', 29, 'stored', 'kafka:python', '6:53:1710500000250', '6:53:1710500000250', 'ann', 'the record is queued behind an earlier record of its group', 0, '2024-03-15 12:01:36.564862+00', '2024-03-15 12:01:36.564862+00', NULL, '\x7b22736f75726365223a226b61666b613a707974686f6e222c226964223a22363a35333a31373130353030303030323530222c227175657565223a22707974686f6e222c2261726e223a2261726e3a6177733a6b61666b613a65752d63656e7472616c2d313a3131313132323232333333333a636c75737465722f73686f702f632d31222c2267726f7570223a22616e6e222c2273656e744174223a313731303530303030303235302c2264617461223a22596d566f6157356b222c2268656164657273223a7b7d2c2261747472696275746573223a7b224b61666b614b6579223a2259573575227d7d', NULL, 0, NULL, NULL, false, false);
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:kinesis:eu-central-1:111122223333:stream/orders', '2024-03-15 12:01:22.210717+00', '2024-03-15 12:01:22.210717+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:dynamodb:eu-central-1:111122223333:table/orders/stream/2024-01-01T00:00:00.000', '2024-03-15 12:01:22.354509+00', '2024-03-15 12:01:22.354509+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:mq:eu-central-1:111122223333:broker:shop:b-1', '2024-03-15 12:01:22.798532+00', '2024-03-15 12:01:22.798532+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:mq:eu-central-1:111122223333:broker:shop:b-2', '2024-03-15 12:01:22.919888+00', '2024-03-15 12:01:22.919888+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:sqs:eu-central-1:111122223333:payments', '2024-03-15 12:01:21.574632+00', '2024-03-15 12:01:23.004006+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_reader VALUES ('payments', 'till', 'arn:aws:kafka:eu-central-1:111122223333:cluster/shop/c-1', '2024-03-15 12:01:22.521422+00', '2024-03-15 12:01:25.970605+00', false, '{"2024-03-15 12:00:00+00"}');
+INSERT INTO lambda_inbox.inbox_retention VALUES ('payments', 2419200, '2024-03-15 12:01:38.302502+00', 'prune', '2024-03-15 12:01:38.43449+00', '2024-02-04 12:01:37.352481+00');
+INSERT INTO lambda_inbox.migration VALUES (37, 'lambda-inbox', '2024-03-15 12:01:20.693001+00');
+INSERT INTO lambda_inbox.outbox VALUES ('01a2f9e4-0500-768a-a495-8550541685f6', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 2, '{"to": "Zoë", "amount": 10.50, "tags": [1e2, null]}', '{}', 0, NULL, '2024-03-15 12:01:21.602496+00', 'waiting', '2024-03-15 12:01:21.602496+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('01a2f4bd-a900-790a-b71b-bf885a3695c8', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 5, 'plain text', '{}', 0, NULL, '2024-03-15 12:01:21.714522+00', 'waiting', '2024-03-15 12:01:21.714522+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('01a2e212-9b80-7acb-a781-15ba5d44a109', 'arn:aws:sqs:eu-central-1:111122223333:invoices', NULL, NULL, 'paid', '{"amount": 12}', 0, NULL, '2024-03-15 12:01:21.766688+00', 'waiting', '2024-03-15 12:01:21.766688+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-7e81-beeb-ee3f57449102', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 7, '{"to": "Zoë", "amount": 10.50, "tags": [1e2, null]}', '{}', 0, NULL, '2024-03-15 12:01:21.86422+00', 'waiting', '2024-03-15 12:01:21.86422+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-754a-84c4-50ed545d8ece', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 9, 'plain text', '{}', 0, NULL, '2024-03-15 12:01:21.942494+00', 'waiting', '2024-03-15 12:01:21.942494+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('01a2e325-4400-73d9-aebc-14d55454aea6', 'arn:aws:sqs:eu-central-1:111122223333:invoices', NULL, NULL, 'paid', '{"amount": 12}', 0, NULL, '2024-03-15 12:01:21.945948+00', 'waiting', '2024-03-15 12:01:21.945948+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('ffffca26-a578-7747-8da1-e3d5bf134fae', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 13, 'thé', '{}', 0, NULL, '2024-03-15 12:01:33.645586+00', 'waiting', '2024-03-15 12:01:33.645586+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('ffffcaf9-c6ce-7cf1-8fc3-63ff2102152b', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 15, 'thé', '{"traceparent": "00-daa13a9bd67506ad2bed324efbd1820c-8982b0b35e4b5058-01"}', 0, NULL, '2024-03-15 12:01:35.050544+00', 'waiting', '2024-03-15 12:01:35.050544+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox VALUES ('ffff2655-3db2-7e63-8cda-7ec0d35b88d9', 'arn:aws:sqs:eu-central-1:111122223333:invoices.fifo', 'shop', 17, 'thé', '{"traceparent": "00-3f13268389dece947e76d3127083ab4c-56e3d4779ba1b1b7-01"}', 0, NULL, '2024-03-15 12:01:36.518241+00', 'waiting', '2024-03-15 12:01:36.518241+00', 0, NULL, NULL);
+INSERT INTO lambda_inbox.outbox_salt VALUES (true, '2024-03-15 12:01:20.693001 lambda_inbox');
+SELECT pg_catalog.setval('lambda_inbox.inbox_callers', 8796093022208, true);
 SELECT pg_catalog.setval('lambda_inbox.inbox_flush', 1, true);
 SELECT pg_catalog.setval('lambda_inbox.inbox_parked_position_seq', 30, true);
-SELECT pg_catalog.setval('lambda_inbox.outbox_position', 16, true);
+SELECT pg_catalog.setval('lambda_inbox.outbox_position', 17, true);
 ALTER TABLE ONLY lambda_inbox.inbox_by_time
     ADD CONSTRAINT inbox_by_time_pkey PRIMARY KEY (sent_at, consumer, source, message_id);
 ALTER TABLE ONLY lambda_inbox.inbox_by_time_20240229
