@@ -7,7 +7,7 @@ const { text } = require('node:stream/consumers');
 const { NotDone, createInbox } = require('lambda-inbox');
 const { Pool } = require('pg');
 
-const { CHECK, CHECK_AFTER_SECONDS, DATABASE_URL, PROVIDER_PORT, SERVICE, SETUP, WRITER } = process.env;
+const { CHECK, CHECK_AFTER_SECONDS, DATABASE_URL, PATHS, PROVIDER_PORT, SERVICE, SETUP, WRITER } = process.env;
 const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key, answers)
   VALUES ($1, $2, $3, $4, $5, $6, $7)`;
 
@@ -31,20 +31,37 @@ const pool = new Pool({ connectionString: DATABASE_URL, max: concurrency + 1 });
 pool.on('error', ignore).on('connect', (client) => client.on('error', ignore));
 const inbox = createInbox(SERVICE, pool, { concurrency, logger });
 
-function callOnce(name, number, { json }) {
+function callOnce(name, number, { json, id = number }) {
   const since = Date.now();
   return inbox.once(name, { number }, () => ask(`make ${name} ${number} ${since}`, json), {
-    id: number,
+    id,
     check: CHECK ? () => ask(`find ${name} ${number}`, json) : undefined,
     checkAfterSeconds: Number(CHECK_AFTER_SECONDS),
   });
 }
 
-exports.handler = inbox.handler(async (message, tx) => {
-  const { number, account, amount, trouble } = JSON.parse(message.text);
+async function makeUsualCalls(number) {
   const charge = await callOnce('charge', number, { json: false });
   const [invoice, receipt] = await Promise.all(['invoice', 'receipt'].map((name) => callOnce(name, number, { json: true })));
-  const answers = JSON.stringify({ charge, invoice, receipt });
+  return { charge, invoice, receipt };
+}
+
+/** See src/calls/paths.rs. */
+async function followPlan(steps, number) {
+  const answers = {};
+  for (const step of steps) {
+    for (const name of step) {
+      answers[name] = await callOnce(name, number, { json: true, id: `${number}/${name}` }).catch(ignore);
+      if (answers[name]) break;
+    }
+  }
+  return answers;
+}
+
+exports.handler = inbox.handler(async (message, tx) => {
+  const { number, account, amount, trouble } = JSON.parse(message.text);
+  const plan = PATHS && (await ask(`plan ${number}`, true));
+  const answers = JSON.stringify(await (plan ? followPlan(plan, number) : makeUsualCalls(number)));
   try {
     await tx.query(INSERT, [SERVICE, WRITER, number, account, amount, message.key.id, answers]);
   } catch (error) {

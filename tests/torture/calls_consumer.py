@@ -8,7 +8,7 @@ import socket
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import TracebackType
 from typing import Any
 
@@ -20,6 +20,7 @@ URL = os.environ["DATABASE_URL"]
 SERVICE = os.environ["SERVICE"]
 PROVIDER = ("127.0.0.1", int(os.environ["PROVIDER_PORT"]))
 HAS_CHECK = "CHECK" in os.environ
+CHANGES_PATHS = "PATHS" in os.environ
 CHECK_AFTER_SECONDS = int(os.environ["CHECK_AFTER_SECONDS"])
 CALLS = ("charge", "invoice", "receipt")
 INSERT = """INSERT INTO entry (service, writer, number, account, amount, key, answers)
@@ -69,19 +70,19 @@ def call_once(name: str, message: InboxMessage, send: Any) -> Any:
         name,
         {"number": number},
         lambda: send(f"make {name} {number} {since}", is_json),
-        id=number,
+        id=number if name in CALLS else f"{number}/{name}",
         check=(lambda: send(f"find {name} {number}", is_json)) if HAS_CHECK else None,
         check_after_seconds=CHECK_AFTER_SECONDS,
     )
 
 
 @contextmanager
-def entry_of(message: InboxMessage, answers: list[Any]) -> Iterator[list[object]]:
+def entry_of(message: InboxMessage, answers: dict[str, Any]) -> Iterator[list[object]]:
     """Yields the row to insert, and then reports a deadlock or fails if the message says so."""
     payment = json.loads(message.text)
     columns = [payment["number"], payment["account"], payment["amount"]]
     try:
-        yield [SERVICE, os.environ["WRITER"], *columns, message.key.id, json.dumps(dict(zip(CALLS, answers)))]
+        yield [SERVICE, os.environ["WRITER"], *columns, message.key.id, json.dumps(answers)]
     except psycopg.errors.DeadlockDetected:
         print("handler-deadlocks", file=sys.stderr)
         raise
@@ -90,15 +91,35 @@ def entry_of(message: InboxMessage, answers: list[Any]) -> Iterator[list[object]
         raise RuntimeError("the handler failed after its call")
 
 
+def plan_of(message: InboxMessage) -> Any:
+    """Returns None for the usual calls. See src/calls/paths.rs."""
+    return ask(f"plan {json.loads(message.text)['number']}", is_json=True) if CHANGES_PATHS else None
+
+
 def pay(message: InboxMessage, tx: psycopg.Connection) -> None:
-    with entry_of(message, [call_once(name, message, ask) for name in CALLS]) as row:
+    plan = plan_of(message)
+    answers = {name: call_once(name, message, ask) for name in CALLS if plan is None}
+    for step in plan or []:
+        for name in step:
+            with suppress(Exception):
+                answers[name] = call_once(name, message, ask)
+                break
+    with entry_of(message, answers) as row:
         tx.execute(INSERT, row)
 
 
 async def pay_async(message: InboxMessage, tx: psycopg.AsyncConnection) -> None:
-    charge = await call_once("charge", message, ask_async)
-    documents = await asyncio.gather(*(call_once(name, message, ask_async) for name in CALLS[1:]))
-    with entry_of(message, [charge, *documents]) as row:
+    answers = {}
+    if (plan := plan_of(message)) is None:
+        charge = await call_once("charge", message, ask_async)
+        documents = await asyncio.gather(*(call_once(name, message, ask_async) for name in CALLS[1:]))
+        answers = dict(zip(CALLS, [charge, *documents]))
+    for step in plan or []:
+        for name in step:
+            with suppress(Exception):
+                answers[name] = await call_once(name, message, ask_async)
+                break
+    with entry_of(message, answers) as row:
         await tx.execute(INSERT, row)
 
 

@@ -61,6 +61,7 @@ async fn document(
     tx: &PgConnection,
     name: &str,
     number: i64,
+    id: String,
     delay: Duration,
 ) -> Result<Value, HandlerError> {
     let since = UNIX_EPOCH.elapsed()?.as_millis();
@@ -71,23 +72,64 @@ async fn document(
         &request,
         ask_json(format!("make {name} {number} {since}")),
     )
-    .id(number);
+    .id(id);
     if var("CHECK").is_ok() {
         call = call.check(ask_json(format!("find {name} {number}")));
     }
     Ok(call.check_after(delay).await?)
 }
 
+async fn make_usual_calls(
+    tx: &PgConnection,
+    number: i64,
+    delay: Duration,
+) -> Result<Value, HandlerError> {
+    let charge = charge(tx, number, delay).await?;
+    let (invoice, receipt) = tokio::join!(
+        document(tx, "invoice", number, number.to_string(), delay),
+        document(tx, "receipt", number, number.to_string(), delay)
+    );
+    Ok(json!({"charge": charge, "invoice": invoice?, "receipt": receipt?}))
+}
+
+/// Returns `None` for the usual calls. See `src/calls/paths.rs`.
+async fn plan_of(number: i64) -> Result<Option<Vec<Vec<String>>>, HandlerError> {
+    if var("PATHS").is_err() {
+        return Ok(None);
+    }
+    let plan = ask(format!("plan {number}")).await;
+    Ok(serde_json::from_str(
+        &plan.map_err(|error| error.to_string())?,
+    )?)
+}
+
+async fn follow_plan(
+    tx: &PgConnection,
+    steps: Vec<Vec<String>>,
+    number: i64,
+    delay: Duration,
+) -> Value {
+    let mut answers = json!({});
+    for step in steps {
+        for name in step {
+            if let Ok(answer) = document(tx, &name, number, format!("{number}/{name}"), delay).await
+            {
+                answers[name] = answer;
+                break;
+            }
+        }
+    }
+    answers
+}
+
 async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), HandlerError> {
     let payment = &message.body;
     let number = payment.number;
     let delay = Duration::from_secs(var("CHECK_AFTER_SECONDS")?.parse()?);
-    let charge = charge(conn, number, delay).await?;
-    let (invoice, receipt) = tokio::join!(
-        document(conn, "invoice", number, delay),
-        document(conn, "receipt", number, delay)
-    );
-    let answers = json!({"charge": charge, "invoice": invoice?, "receipt": receipt?});
+    let answers = match plan_of(number).await? {
+        Some(steps) => follow_plan(conn, steps, number, delay).await,
+        None => make_usual_calls(conn, number, delay).await?,
+    };
     let inserted = sqlx::query(INSERT)
         .bind(var("SERVICE")?)
         .bind(var("WRITER")?)

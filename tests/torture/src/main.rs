@@ -106,6 +106,9 @@ struct Options {
     /// In `calls`, the handlers have no check, so `inboxctl calls` resolves the unknown outcomes
     #[arg(long)]
     no_check: bool,
+    /// In `calls`, most handlers change their path between attempts, and an operator accepts the skipped calls
+    #[arg(long, conflicts_with_all = ["no_check", "older_release"])]
+    changing_paths: bool,
     /// In `calls`, one of each queue's three functions runs the last release
     #[arg(long)]
     older_release: bool,
@@ -189,8 +192,9 @@ async fn main() -> Result<()> {
         options.without.push(Fault::OlderRelease);
     }
     ensure!(
-        !(options.no_check || options.older_release) || options.form == Form::Calls,
-        "only `calls` has --no-check and --older-release"
+        !(options.no_check || options.older_release || options.changing_paths)
+            || options.form == Form::Calls,
+        "only `calls` has --no-check, --older-release and --changing-paths"
     );
     let has_all = matches!(
         options.form,
@@ -288,6 +292,7 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
                 messages: options.messages.unwrap_or(2000),
                 has_check: !options.no_check,
                 has_older_release: options.older_release,
+                changes_paths: options.changing_paths,
                 plant: options.plant,
                 failovers: options.rounds.unwrap_or(0).try_into()?,
             };

@@ -1,6 +1,8 @@
 //! Compares the provider's books with the stored results and with what the handlers received.
 
+use super::Calls;
 use super::provider::{Books, CALLS, Call, decode};
+use super::{paths, skips};
 use crate::findings::{Findings, Rule};
 use crate::world::World;
 use anyhow::Result;
@@ -60,11 +62,17 @@ impl Evidence {
 pub(super) async fn judge(
     world: &World,
     books: &Books,
-    has_check: bool,
+    run: &Calls,
     findings: &mut Findings,
 ) -> Result<()> {
     let (mut repeated, mut lost, mut needing_person, mut done) = (0, 0, 0, 0);
-    for (ending, (number, name)) in worst_calls(world, books).await? {
+    let entries = entries(world).await?;
+    let mut worst = worst_calls(world, books, &entries).await?;
+    if run.changes_paths {
+        skips::judge(books, &entries, findings);
+        worst.retain(|(_, call)| !paths::changes_path(call.0));
+    }
+    for (ending, (number, name)) in worst {
         let example = |what| format!("the {name} of payment {number} {what}");
         match ending {
             Ending::Repeated => {
@@ -77,7 +85,7 @@ pub(super) async fn judge(
             }
             Ending::NeedsPerson(what) => {
                 needing_person += 1;
-                if has_check {
+                if run.has_check {
                     findings.add(Rule::NeedsPerson, example(what));
                 }
             }
@@ -106,23 +114,31 @@ pub(super) async fn judge(
     Ok(())
 }
 
-/// Returns the worst call of each message that was sent.
-async fn worst_calls(world: &World, books: &Books) -> Result<Vec<(Ending, Call)>> {
+/// Returns the answers that each payment's handler has written to the ledger.
+async fn entries(world: &World) -> Result<HashMap<i64, Value>> {
+    let rows = sqlx::query_as::<_, (i64, String)>("SELECT number, answers FROM entry");
+    let rows = rows.fetch_all(&world.database).await?.into_iter();
+    rows.map(|(number, json)| Ok((number, serde_json::from_str(&json)?)))
+        .collect()
+}
+
+/// Returns the worst of the usual three calls, for each message that was sent.
+async fn worst_calls(
+    world: &World,
+    books: &Books,
+    entries: &HashMap<i64, Value>,
+) -> Result<Vec<(Ending, Call)>> {
     let rows = sqlx::query_as::<_, (i64, String, Option<String>)>(
-        "SELECT id::int8, name, result FROM lambda_inbox.inbox_call",
+        "SELECT id::int8, name, result FROM lambda_inbox.inbox_call WHERE id ~ '^[0-9]+$'",
     );
     let rows = rows.fetch_all(&world.database).await?.into_iter();
     let results: HashMap<_, _> = rows
         .map(|(number, name, result)| ((number, name), result))
         .collect();
-    let entries = sqlx::query_as("SELECT number, answers FROM entry");
-    let entries: HashMap<i64, String> =
-        HashMap::from_iter(entries.fetch_all(&world.database).await?);
     let queues = world.queues();
     let mut worst = Vec::new();
     for (_, payment) in &queues.sent {
         let entry = entries.get(&payment.number);
-        let entry: Option<Value> = entry.map(|json| serde_json::from_str(json)).transpose()?;
         let endings = CALLS.map(|name| {
             let call = (payment.number, name.to_owned());
             let actions = books.actions.get(&call).into_iter().flatten();
@@ -133,7 +149,7 @@ async fn worst_calls(world: &World, books: &Books) -> Result<Vec<(Ending, Call)>
                     Some(None) => Row::Unknown,
                     Some(Some(result)) => Row::Done(decode(name, result)),
                 },
-                received: entry.as_ref().map(|answers| answers[name].clone()),
+                received: entry.map(|answers| answers[name].clone()),
                 was_resolved_by_operator: books.resolved_by_operator.contains(&call),
                 are_queues_empty: queues.left() == 0,
             };

@@ -1,8 +1,10 @@
 //! Handlers make three calls with `once` under faults. No call may be repeated or lose its answer.
 
 mod judge;
+mod paths;
 mod provider;
 mod resolver;
+mod skips;
 
 use crate::case::{missing, print_faults};
 use crate::failover::{self, Servers};
@@ -28,6 +30,7 @@ use tokio::net::TcpListener;
 const PER_SECOND_MAX: u32 = 50;
 const EXTRA_BACKLOG_MAX: usize = 100;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 const FUNCTIONS_PER_SERVICE: usize = 3;
 /// One in this many invocations is killed.
 const KILL_ODDS: u32 = 10;
@@ -42,6 +45,8 @@ pub(crate) struct Calls {
     pub(crate) has_check: bool,
     /// Whether the first function of each service runs the last release, on this release's tables.
     pub(crate) has_older_release: bool,
+    /// Whether most handlers change their path between attempts.
+    pub(crate) changes_paths: bool,
     pub(crate) failovers: u32,
     pub(crate) plant: Option<Plant>,
 }
@@ -75,6 +80,10 @@ impl Calls {
         };
         let provider = self.deploy(&world, &mut tasks).await?;
 
+        if self.changes_paths {
+            tasks.spawn(keep_releasing(world.clone(), provider.clone()));
+        }
+
         world.faults.switch(true);
         let ran = async {
             tokio::try_join!(
@@ -98,7 +107,7 @@ impl Calls {
                 findings.add(Rule::NeverStruck, "a commit by each of the two releases");
             }
         }
-        judge::judge(&world, &provider.books(), self.has_check, &mut findings).await?;
+        judge::judge(&world, &provider.books(), self, &mut findings).await?;
         if !has_kept_logs && !findings.0.is_empty() {
             println!("  the logs are in {}", world.keep_logs()?.display());
         }
@@ -156,6 +165,7 @@ impl Calls {
                 variables.push(("PROVIDER_PORT", port.to_string()));
                 variables.push(("CHECK_AFTER_SECONDS", CHECK_AFTER.as_secs().to_string()));
                 variables.extend(self.has_check.then(|| ("CHECK", "on".into())));
+                variables.extend(self.changes_paths.then(|| ("PATHS", "on".into())));
                 let consumer = self.language.program(consumer);
                 let mut function = Function::start(world, &consumer, variables).await?;
                 function.odds = KILL_ODDS;
@@ -228,6 +238,14 @@ async fn until_none(what: &str, count: impl Fn() -> usize) -> Result<()> {
 async fn keep_resolving(world: Arc<World>, provider: Arc<Provider>) -> Result<()> {
     loop {
         resolver::resolve_all(&world, &provider).await?;
+    }
+}
+
+/// This operator works during the faults, so a command may fail. If they all do, the queues stay full.
+async fn keep_releasing(world: Arc<World>, provider: Arc<Provider>) -> Result<()> {
+    loop {
+        tokio::time::sleep(RELEASE_INTERVAL).await;
+        let _ = resolver::release_changed_paths(&world, &provider).await;
     }
 }
 

@@ -2,7 +2,9 @@
 //!
 //! Each connection carries one line in each direction. `make NAME NUMBER SINCE` gets the call's answer
 //! or `refused`, and `find NAME NUMBER` gets the same answer or `none`. A lost answer is an empty one.
+//! `plan NUMBER` gets the JSON of [`paths::plan`].
 
+use super::paths;
 use crate::faults::{Fault, Plant};
 use crate::lock::lock;
 use crate::world::{World, nap};
@@ -36,13 +38,15 @@ pub(super) type Call = (i64, String);
 #[derive(Clone)]
 pub(super) struct Action {
     pub(super) answer: String,
-    made_at: SystemTime,
+    pub(super) made_at: SystemTime,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Books {
     pub(super) actions: BTreeMap<Call, Vec<Action>>,
     pub(super) resolved_by_operator: BTreeSet<Call>,
+    /// When an operator first accepted that a call was skipped.
+    pub(super) accepted_at: BTreeMap<Call, SystemTime>,
     pub(super) successful_searches: u64,
     pub(super) empty_searches: u64,
 }
@@ -86,6 +90,14 @@ impl Provider {
         self.find(call)
     }
 
+    pub(super) fn note_acceptance(&self, call: Call) {
+        let mut books = lock(&self.books);
+        books
+            .accepted_at
+            .entry(call)
+            .or_insert_with(SystemTime::now);
+    }
+
     /// Returns a call's answer, unless that is too new for the search.
     fn find(&self, call: &Call) -> Option<String> {
         let is_missed = self.world.plant == Some(Plant::Repeats) && call.1 == "receipt";
@@ -105,11 +117,13 @@ impl Provider {
         let mut request = String::new();
         BufReader::new(&mut stream).read_line(&mut request).await?;
         let answer = match request.split_whitespace().collect::<Vec<_>>()[..] {
+            ["make", paths::ALWAYS_REFUSED, ..] => "refused".into(),
             ["make", name, number, since] => {
                 let since = UNIX_EPOCH + Duration::from_millis(since.parse()?);
                 self.act_with_faults(&(number.parse()?, name.into()), since)
                     .await
             }
+            ["plan", number] => paths::plan(&self.world.faults, number.parse()?).to_string(),
             ["find", ..] if self.world.faults.strikes(Fault::SearchFails, 10) => String::new(),
             ["find", name, number] => self
                 .find(&(number.parse()?, name.into()))
