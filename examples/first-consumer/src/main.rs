@@ -2,8 +2,9 @@
 
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::sqlx::{self, PgConnection};
-use lambda_inbox::{Handler, Inbox, Message, Permanent};
-use serde::Deserialize;
+use lambda_inbox::{CallError, Handler, Inbox, Message, OnceError, Permanent, once_json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The two types of message in the queue.
@@ -28,6 +29,11 @@ struct Cancelled {
     id: String,
 }
 
+#[derive(Deserialize, Serialize)]
+struct Charge {
+    is_paid: bool,
+}
+
 /// The reason why a message failed. SQS redelivers a failed message, and moves it to the
 /// dead-letter queue after several attempts.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +43,7 @@ enum OrderError {
     #[error("order {0} is not confirmed yet")]
     Unconfirmed(String),
     #[error("the card service failed")]
-    CardService(#[from] reqwest::Error),
+    CardService(#[from] OnceError),
     #[error("the database failed")]
     Database(#[from] sqlx::Error),
 }
@@ -64,7 +70,12 @@ impl Handler<Event> for Orders {
                     .execute(&mut *connection)
                     .await?;
                 // Charge last, so that no card is charged for an order that the database rejects.
-                self.charge(order, event.idempotency_key()).await?;
+                let request = json!({ "card": order.card, "amount": order.amount });
+                let charge = || self.charge(&request, event.idempotency_key());
+                let call = once_json(connection, "charge", &request, charge());
+                if !call.check(charge()).await?.is_paid {
+                    return Err(OrderError::Declined(Permanent));
+                }
             }
             Event::Cancelled { order } => {
                 let cancelled = sqlx::query("UPDATE orders SET cancelled = true WHERE id = $1")
@@ -82,22 +93,21 @@ impl Handler<Event> for Orders {
 }
 
 impl Orders {
-    /// Charges the order's card. If the function crashes before the commit, this request is
-    /// repeated with the same idempotency key, so the card service charges only once.
-    async fn charge(&self, order: &Order, idempotency_key: String) -> Result<(), OrderError> {
-        let charge = serde_json::json!({ "card": order.card, "amount": order.amount });
+    /// Charges a card. This is also the call's check, because the card service answers a repeated
+    /// idempotency key with its first result.
+    async fn charge(&self, request: &Value, idempotency_key: String) -> Result<Charge, CallError> {
         let response = self
             .http
             .post(&self.card_service)
             .header("Idempotency-Key", idempotency_key)
-            .json(&charge)
+            .json(request)
             .send()
             .await?;
         if response.status() == reqwest::StatusCode::PAYMENT_REQUIRED {
-            return Err(OrderError::Declined(Permanent));
+            return Ok(Charge { is_paid: false });
         }
         response.error_for_status()?;
-        Ok(())
+        Ok(Charge { is_paid: true })
     }
 }
 

@@ -61,6 +61,13 @@ async fn an_order_is_charged_once_though_the_function_crashes_and_the_producer_r
     let (crashed, ()) = tokio::join!(function.invoke(&delivery), kill);
     assert_eq!(crashed, Invocation::Crashed);
 
+    // The call may still be running for two minutes, so let that time pass.
+    sqlx::query(
+        "UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '2 minutes'",
+    )
+    .execute(&mut connection)
+    .await?;
+
     // SQS delivers the message again. Then the producer sends the order once more.
     assert_eq!(function.invoke(&delivery).await, Invocation::success());
     assert_eq!(function.invoke(&order(2)).await, Invocation::success());

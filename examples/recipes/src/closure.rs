@@ -9,6 +9,7 @@ pub struct Order {
 }
 
 /// Returns a handler that stores each order and notifies the service at the URL `carrier`.
+/// That service never forgets an idempotency key. Otherwise the request would need `once`.
 pub fn ship(http: reqwest::Client, carrier: String) -> impl Handler<Order> {
     handler_fn(async move |order: &Message<Order>, tx| {
         sqlx::query("INSERT INTO sale (item) VALUES ($1)")
