@@ -67,7 +67,8 @@ async fn a_message_does_not_commit_while_its_call_may_have_acted() {
             started.notify_one();
             std::future::pending().await
         })
-        .id("slow");
+        .id("slow")
+        .independent();
         tokio::select! {
             _ = call.into_future() => unreachable!(),
             () = started.notified() => Ok(()),
