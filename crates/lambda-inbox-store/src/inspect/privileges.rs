@@ -53,6 +53,13 @@ const CONSUMER_PRIVILEGES: &[(&str, &str)] = &[
     ("EXECUTE", "former_name(text,text,text,text[])"),
     ("EXECUTE", "other_readers(text,text,text)"),
     ("EXECUTE", "refuse_duplicates(text,text,text,jsonb,text)"),
+    ("EXECUTE", "may_have_calls(text)"),
+    ("EXECUTE", "has_earlier_calls(text,text,text)"),
+    ("EXECUTE", "find_earlier_calls(text,text,text)"),
+    (
+        "EXECUTE",
+        "prove_without_calls(text,boolean,text,text,text)",
+    ),
     ("INSERT", "inbox_failure"),
     ("SELECT", "outbox"),
     ("INSERT", "outbox"),
