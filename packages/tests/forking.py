@@ -31,7 +31,7 @@ IMPORTS_OF_CLIENTS = {
     "sqlalchemy on psycopg2": ["psycopg2", "sqlalchemy.orm", "sqlalchemy.ext.asyncio", "sqlalchemy.dialects.postgresql"],
 }
 IMPORTS_OF_PROGRAMS = {
-    "short.py": ["psycopg"],
+    "inbox.py": ["psycopg"],
     "call.py": ["psycopg"],
     "timed.py": ["asyncpg"],
     "mailer.py": ["asyncio", "redis"],

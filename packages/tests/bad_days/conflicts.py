@@ -102,7 +102,7 @@ class Conflicts:
     @row("isolation level")
     def test_each_transaction_has_the_isolation_level_of_the_option(self, function):
         sql = ["INSERT INTO seat SELECT current_setting('transaction_isolation')"]
-        for form, given, level in ("short", "REPEATABLE_READ", "repeatable read"), ("bulk", "Serializable", "serializable"):
+        for form, given, level in ("createInbox", "REPEATABLE_READ", "repeatable read"), ("bulk", "Serializable", "serializable"):
             bad = message("fails")
             records = [*batch(2, "runs", sql=sql), bad, message("runs", sql=sql)]
             self.assert_back(function, records, [bad], form=form, options={"isolationLevel": given})

@@ -40,7 +40,7 @@ class Connections:
 
     @row("reader", only=is_plain)
     def test_a_reader_is_an_outage_for_exactly_once(self, function):
-        function.setup["form"] = "released"
+        function.setup["form"] = "exactlyOnce"
         self.fail_over(function)
         self.meets_a_reader(function, {"Records": batch(3)})
 

@@ -30,7 +30,7 @@ class Guards:
 
     @row("trigger", only=is_plain)
     def test_exactly_once_notices_a_broken_trigger(self, function):
-        function.setup["form"] = "released"
+        function.setup["form"] = "exactlyOnce"
         self.notices_the_trigger(function)
 
     def outlives(self, function, does, fails):
@@ -67,7 +67,7 @@ class Guards:
             message("runs", sql=["INSERT INTO deferred SELECT 918273640 + 5 FROM account"]),
             message("runs", sql=["UPDATE account SET balance = CAST(id || reverse('selsaem') AS int)"]),
         ]
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             self.assert_back(function, records, records, form=form, options={"failureLog": True})
             for record, constraint in zip(records, ["no_diagnosis", "one_address", "deferred_id_key", "for type integer"]):
                 self.assertIn(constraint, function.report(record)["reason"])

@@ -31,7 +31,7 @@ class OnLambda(Function):
     def begin(self, day):
         """Each test has a new inbox and a new pool. Its clock stands still, and the server's real timeouts are a minute away."""
         # Nobody listens for the errors of the pool that exactlyOnce has used.
-        if self.consumer.process.poll() is not None or self.setup.get("form") == "released":
+        if self.consumer.process.poll() is not None or self.setup.get("form") == "exactlyOnce":
             self.restart()
         self.wire.lead_to(self.database.url)
         self.wire.cut()
@@ -51,7 +51,7 @@ class OnLambda(Function):
 
     @property
     def may_end(self):
-        return self.name in UNREACHABLE or self.setup.get("form") == "released"
+        return self.name in UNREACHABLE or self.setup.get("form") == "exactlyOnce"
 
     def invoke(self, event, stalled_requests=None, **setup):
         """The only requests that time out are `stalled_requests`, which by default are those that the wire swallows."""

@@ -79,7 +79,7 @@ class Standby:
 
     def test_a_duplicate_of_exactly_once_waits_for_the_standby(self):
         self.choose("standby", only=is_plain)
-        self.finds_a_key_that_the_standby_lacks(form="released")
+        self.finds_a_key_that_the_standby_lacks(form="exactlyOnce")
 
     def test_a_wait_for_the_standby_that_somebody_cancels_proves_nothing(self):
         """Postgres then reports success, with a warning."""

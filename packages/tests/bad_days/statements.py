@@ -70,7 +70,7 @@ class Statements:
             return message(does, sql=sql, order=f"tenant/{uuid.uuid4()}/order/{uuid.uuid4()}")
 
         function.setup["options"] = {"key": "/order", "failureLog": True}
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             good = [order("runs") for _ in range(14)]
             bad = [order(it) for it in ("fails", "fails in a query", "is poison", "breaks a deferred constraint")]
             self.assert_back(function, good[:10], [], form=form)

@@ -1,4 +1,4 @@
-"""The short form's log and metrics have the fields and words of Rust's."""
+"""createInbox's log and metrics have the fields and words of Rust's."""
 
 from datetime import datetime
 
@@ -73,11 +73,11 @@ class Log(SideBySide):
     @for_each
     def test_exactly_once_has_the_same_outcomes_for_a_permanent_error_and_its_group(self, function):
         batch = [message("is poison", group="g"), message(group="g")]
-        self.assert_back(function, batch, batch, form="released", options={"logger": True})
+        self.assert_back(function, batch, batch, form="exactlyOnce", options={"logger": True})
         lines = [line["own"] for line in function.lines("own") if line["own"].get("outcome")]
         self.assertEqual([line["outcome"] for line in lines], ["poison", "not_started"])
         self.assertEqual(lines[0]["reason"], "there is no such currency")
-        self.assert_back(function, batch, batch, form="released")
+        self.assert_back(function, batch, batch, form="exactlyOnce")
         self.assertEqual([function.report(it)["outcome"] for it in batch], ["poison", "not_started"])
 
     @for_each

@@ -13,7 +13,7 @@ class OnPostgres(SideBySide):
     def test_no_message_runs_unless_lambda_reads_the_response(self, like):
         for case in cases_for("postgres"):
             function = self.start(like, **variables_of(case))
-            for form in "short", "released", "bulk":
+            for form in "createInbox", "exactlyOnce", "bulk":
                 if function.consumer.process.poll() is not None:
                     function = self.start(like, **variables_of(case))
                 function.forget()

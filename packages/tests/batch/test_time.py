@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from support import Consumer, Database, record
 from support.events import kinesis
 
-FORMS = [(language, form) for language in ("node", "python") for form in ("short", "released")]
+FORMS = [(language, form) for language in ("node", "python") for form in ("createInbox", "exactlyOnce")]
 
 # A function's timeout in seconds, of which the handlers get all but one.
 SHORT, LONG = 2, 4

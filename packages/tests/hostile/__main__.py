@@ -81,7 +81,7 @@ def _arguments():
     one.add_argument("--seed", type=_numbers, metavar="LIST", help="run these cases, with the other options that a failure has printed")
     parser.add_argument("--first-seed", type=int, metavar="N", help="count the seeds up from here (without it: from a random one)")
     parser.add_argument("--store", choices=["postgres", "redis", "dynamodb"], help="where the inbox is (without it: postgres and redis)")
-    parser.add_argument("--form", **_list_of(menu.FORMS), help="of own (exactlyOnce), short (createInbox), bulk (its bulkHandler), redis and dynamodb")
+    parser.add_argument("--form", **_list_of(menu.FORMS), help="of own (exactlyOnce), createInbox, bulk (its bulkHandler), redis and dynamodb")
     parser.add_argument("--client", **_list_of([name for names in menu.CLIENTS.values() for name in names]), help="such as pg,knex")
     parser.add_argument("--source", **_list_of(menu.SOURCES), help=f"of {', '.join(menu.SOURCES)}")
     parser.add_argument("--only", **_list_of(menu.acts_for("bulk") + menu.SPOILING), help="what bad handlers may do, such as hangs,exits")

@@ -56,7 +56,7 @@ class Release:
 @dataclass(frozen=True)
 class Case:
     language: str
-    # "own" is exactlyOnce, "short" is createInbox, "bulk" is its bulkHandler, "redis" is onceOnRedis, and "dynamodb" is createDynamoDBInbox.
+    # "own" is exactlyOnce, "bulk" is bulkHandler, "redis" is onceOnRedis, and "dynamodb" is createDynamoDBInbox.
     form: str
     client: str
     messages: tuple[Message, ...]

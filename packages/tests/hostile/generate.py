@@ -64,7 +64,7 @@ def _among(names, chosen):
 def _with_bad_releases(dice, case):
     """One that breaks every record, and one that breaks one type of event. The timeout is long, so that a busy machine fails no record."""
     groups = [None] if case.source in ("rabbitmq", "activemq") else [f"group-{it}" for it in range(dice.choice([1, 3, 8]))]
-    messages = [Message(number, dice.choice(groups), publishes=case.form in menu.SHORT and dice.random() < 0.2) for number in range(1, 31)]
+    messages = [Message(number, dice.choice(groups), publishes=case.form in menu.CREATE_INBOX_FORMS and dice.random() < 0.2) for number in range(1, 31)]
     first, second = (Fault(dice.choice(list(menu.DEFECTS)), is_before_write=dice.random() < 0.5) for _ in range(2))
     releases = Release(first, range(3, 17), 1, dice.randrange(5, 40)), Release(second, range(19, 31), 3)
     return replace(case, messages=tuple(messages), releases=releases, seconds=30)
@@ -87,7 +87,7 @@ def _good_messages(dice, case, has_bad):
         seconds = round(seconds, 2) if seconds <= budget + 0.001 else 0
         budget = max(budget - seconds, usual if pace == "alike" else 0)
         group = f"group-{dice.randrange(groups)}" if groups else None
-        messages.append(Message(number, group, seconds, publishes=case.form in menu.SHORT and dice.random() < 0.2))
+        messages.append(Message(number, group, seconds, publishes=case.form in menu.CREATE_INBOX_FORMS and dice.random() < 0.2))
     if case.is_sqs and case.redelivery == "mixed":
         for arrives in sorted(dice.choices(range(2, 7), k=3)):
             messages.append(Message(len(messages) + 1, dice.choice(messages).group, arrives=arrives))

@@ -2,19 +2,19 @@
 
 SOURCES = ["sqs", "fifo", "kinesis", "dynamodb", "kafka", "rabbitmq", "activemq"]
 # The store of each form.
-FORMS = {"own": "postgres", "short": "postgres", "bulk": "postgres", "redis": "redis", "dynamodb": "dynamodb"}
+FORMS = {"own": "postgres", "createInbox": "postgres", "bulk": "postgres", "redis": "redis", "dynamodb": "dynamodb"}
 # These are drawn if no form is chosen. One more would give each seed another case.
-USUAL_FORMS = ("own", "short", "redis")
+USUAL_FORMS = ("own", "createInbox", "redis")
 
 _ORMS = ["drizzle on pg", "prisma", "knex", "typeorm", "sequelize"]
 _SDK = ["typed values", "plain values", "typed values without retries", "plain values without retries"]
 CLIENTS = {
     ("node", "own"): ["pg", "pg", "postgres", "one client", "postgres3", *_ORMS],
-    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", "kysely with pool", "pg-promise", *_ORMS],
+    ("node", "createInbox"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", "kysely with pool", "pg-promise", *_ORMS],
     ("node", "redis"): ["redis", "redis", "ioredis", "iovalkey", "redis cluster", "ioredis cluster"],
     ("node", "dynamodb"): _SDK,
     ("python", "own"): ["psycopg", "psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"],
-    ("python", "short"): [
+    ("python", "createInbox"): [
         *["psycopg", "psycopg by a function", "sqlalchemy on psycopg", "sqlalchemy on psycopg2", "django", "own"],
         *["psycopg2", "sqlalchemy 1.4", "sqlmodel"],
         *["asyncpg", "async psycopg", "async sqlalchemy on asyncpg", "async sqlalchemy on psycopg"],
@@ -22,9 +22,8 @@ CLIENTS = {
     ("python", "redis"): ["redis", "redis", "valkey", "redis.asyncio", "redis.asyncio", "redis cluster"],
     ("python", "dynamodb"): [*_SDK, "typed values in async handlers", "plain values in async handlers without retries"],
 }
-CLIENTS |= {(language, "bulk"): CLIENTS[language, "short"] for language in ("node", "python")}
-# The forms of createInbox.
-SHORT = ("short", "bulk")
+CLIENTS |= {(language, "bulk"): CLIENTS[language, "createInbox"] for language in ("node", "python")}
+CREATE_INBOX_FORMS = ("createInbox", "bulk")
 
 # These take longer than any turn.
 HANGING = ["hangs", "hangs in a query", "is late", "catches the stop", "blocks", "blocks for a while"]
@@ -51,14 +50,14 @@ _UNGUARDED = {"node": ["kysely"], "python": ["own"]}
 
 def acts_for(form):
     own = [act for act in ACTS if act != "leaves a publish"]
-    return {"redis": _WITHOUT_SQL, "dynamodb": _WITHOUT_SQL + SPOILING, "short": ACTS, "bulk": [*ACTS, "is named"], "own": own}[form]
+    return {"redis": _WITHOUT_SQL, "dynamodb": _WITHOUT_SQL + SPOILING, "createInbox": ACTS, "bulk": [*ACTS, "is named"], "own": own}[form]
 
 
 def can_run_at_once(language, form, client):
     if (language, form) == ("python", "dynamodb"):
         # The package refuses a resource, which is not thread safe.
         return client == "typed values in async handlers"
-    return client != "one client" if language == "node" else form in SHORT and "async" in client
+    return client != "one client" if language == "node" else form in CREATE_INBOX_FORMS and "async" in client
 
 
 def is_users_fault(case, fault):

@@ -27,16 +27,16 @@ def planted(form, source="sqs", runs=1, act="throws"):
 
 def released(act):
     messages = tuple(Message(number, f"group-{number}") for number in range(1, 7))
-    return Case("node", "short", "pg", messages, "kafka", seconds=30, releases=(Release(Fault(act), range(1, 7), 1, 1),))
+    return Case("node", "createInbox", "pg", messages, "kafka", seconds=30, releases=(Release(Fault(act), range(1, 7), 1, 1),))
 
 
 PLANTED = [
-    (plants.AcknowledgesAll, planted("short"), {"lost"}),
+    (plants.AcknowledgesAll, planted("createInbox"), {"lost"}),
     (plants.ForgetsKeys, planted("own"), {"twice", "without key"}),
     (plants.ForgetsKeys, planted("redis"), {"repeated", "run after done"}),
-    (plants.RunsBackwards, planted("short", "fifo"), {"out of order"}),
-    (plants.AnswersNothingAfterAFailure, planted("short", runs=RECEIVES_MAX), {"given up"}),
-    (plants.StaysBroken, planted("short"), {"broken afterwards"}),
+    (plants.RunsBackwards, planted("createInbox", "fifo"), {"out of order"}),
+    (plants.AnswersNothingAfterAFailure, planted("createInbox", runs=RECEIVES_MAX), {"given up"}),
+    (plants.StaysBroken, planted("createInbox"), {"broken afterwards"}),
     (plants.ParksAll, released("refuses"), {"parked by a release"}),
     (plants.KeepsRows, released("throws"), {"left after the retry"}),
     (plants.IgnoresCancellations, planted("dynamodb"), {"lost", "run after done"}),

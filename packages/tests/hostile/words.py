@@ -7,7 +7,7 @@ from .judge import is_undecided
 from .menu import TIMED
 from .repeats import repeats
 
-FORMS = {"own": "exactlyOnce", "short": "createInbox", "bulk": "bulkHandler", "redis": "onceOnRedis", "dynamodb": "createDynamoDBInbox"}
+FORMS = {"own": "exactlyOnce", "createInbox": "createInbox", "bulk": "bulkHandler", "redis": "onceOnRedis", "dynamodb": "createDynamoDBInbox"}
 LOG_LINES = 25
 
 
@@ -20,7 +20,7 @@ def failure(case, history, findings):
 
 def setup(case):
     parts = [case.language, FORMS[case.form], f"client '{case.client}'", f"concurrency {case.concurrency}", f"timeout {case.seconds} s"]
-    parts += [f"pool of {case.pool}"] * (case.form in ("own", "short", "bulk")) + ["an idle thread"] * case.has_idle_thread
+    parts += [f"pool of {case.pool}"] * (case.form in ("own", "createInbox", "bulk")) + ["an idle thread"] * case.has_idle_thread
     parts += [f"faults in {case.fault_rate:.0%} of the requests"] * bool(case.fault_rate)
     parts += [f"a release that {it.fault.act} for 1 of {it.every} messages" for it in case.releases]
     return f"Seed {case.seed}: {', '.join(parts)}, source {case.source}" + f", redelivery {case.redelivery}" * case.is_sqs

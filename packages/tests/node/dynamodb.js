@@ -1,6 +1,6 @@
 'use strict';
 
-// Functions on DynamoDB, which take events as short.js does. A handler adds 1 to the counter of its message.
+// Functions on DynamoDB, which take events as inbox.js does. A handler adds 1 to the counter of its message.
 
 const { createInterface } = require('node:readline');
 const { DynamoDB, DynamoDBClient } = require('@aws-sdk/client-dynamodb');

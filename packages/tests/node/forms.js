@@ -41,7 +41,7 @@ async function book({ id }, tx) {
 /** Each makes a function from `work(body, tx, record)`. */
 const FORMS = {
   createInbox: (work, options) =>
-    createInbox('short', shop.pool, { logger: console, ...options }).handler(({ body, record }, tx) => work(body, tx, record)),
+    createInbox('create-inbox', shop.pool, { logger: console, ...options }).handler(({ body, record }, tx) => work(body, tx, record)),
 
   exactlyOnce(work, options) {
     const handler = async (record, claim) => {
@@ -58,7 +58,7 @@ const FORMS = {
         client.release();
       }
     };
-    return exactlyOnce('released', (sql) => shop.pool.query(sql), handler, { logger: console, ...options });
+    return exactlyOnce('exactly-once', (sql) => shop.pool.query(sql), handler, { logger: console, ...options });
   },
 };
 

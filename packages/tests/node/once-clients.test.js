@@ -10,7 +10,7 @@ const { cards, stored } = require('./calls');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders, roundTripsOfTen } = require('./opened');
 const { JOINING, gate, ignore, service } = require('./services');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 
 /** The inbox cannot see the pools of these clients. */
 const ADAPTERS = ['kysely', 'own'];
@@ -127,7 +127,7 @@ test('a PrismaClient with join makes each call once', async (t) => {
 
 test('an inbox on DynamoDB refuses the call', async () => {
   const { DynamoDB } = require('@aws-sdk/client-dynamodb');
-  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:1' }), { table: 'inbox' });
+  const dynamo = createDynamoDBInbox('create-inbox', new DynamoDB({ endpoint: 'http://127.0.0.1:1' }), { table: 'inbox' });
   await assert.rejects(
     dynamo.once('charge', {}, () => cards.charge('a'), { id: 'a' }),
     /needs an inbox on Postgres/,

@@ -4,7 +4,7 @@
 
 const { createInbox } = require('lambda-inbox');
 const { batchOf, deliverWithFailure, sqsEvent } = require('lambda-inbox/testing');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 
 async function main() {
   const report = {};

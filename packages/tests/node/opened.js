@@ -1,6 +1,6 @@
 'use strict';
 
-// Inboxes on the clients of short-clients.js, in the database of forms.js.
+// Inboxes on the clients of inbox-clients.js, in the database of forms.js.
 
 const assert = require('node:assert/strict');
 const { mock } = require('node:test');
@@ -8,11 +8,11 @@ const { createInbox } = require('lambda-inbox');
 const { batchOf, sqsEvent } = require('lambda-inbox/testing');
 const { Query } = require('pg');
 const { shop } = require('./forms');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 
 const optionsOfClients = new WeakMap();
 
-const inboxOn = (db, options) => createInbox('short', db, { logger: console, ...optionsOfClients.get(db), ...options });
+const inboxOn = (db, options) => createInbox('create-inbox', db, { logger: console, ...optionsOfClients.get(db), ...options });
 const orders = (...ids) => batchOf(...ids.map((id) => sqsEvent({ id })));
 const insert = (id) => `INSERT INTO booking VALUES ('${id}')`;
 

@@ -69,7 +69,7 @@ test('a key function without a usable result makes poison, and its error is not 
   assert.equal(first(sqs('{"big":"9007199254740993"}'), { key }).key.id, '9007199254740993');
 });
 
-test("the released form's handler still gets S3's test message", () => {
+test("exactlyOnce's handler still gets S3's test message", () => {
   const event = sqs('{"Service":"Amazon S3","Event":"s3:TestEvent"}');
   const options = [{}, { attribute: 'ref' }, { key: '/id' }, { unwrap: ['sns'] }, { handlesS3TestEvents: false }];
   assert.deepEqual(options.map((it) => first(event, it).isIgnored), [false, false, true, true, true]);

@@ -61,7 +61,7 @@ const setups = {
   },
 
   async createInbox() {
-    const { db, run } = await require('./short-clients')[process.env.SHORT_CLIENT](url, Number(max));
+    const { db, run } = await require('./inbox-clients')[process.env.INBOX_CLIENT](url, Number(max));
     return createInbox('payments', db, options).handler(({ record }, tx) => book(record, (sql) => run(tx, sql)));
   },
 };

@@ -19,7 +19,7 @@ const { Redis } = require('ioredis');
 const { createInbox, exactlyOnce, onceOnRedis } = require('lambda-inbox');
 const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
 const { Pool } = require('pg');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 
 require('./still-clock').standStill();
 

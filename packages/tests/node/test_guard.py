@@ -56,7 +56,7 @@ class Guard(unittest.TestCase):
             (self.handlers_that_share_a_client_run_one_at_a_time, "one client", {"concurrency": 2}, {}),
             (self.a_pool_as_small_as_the_concurrency_is_not_taken_for_one_client, "pool of 2", {"concurrency": 2}, {}),
             (self.finished_messages_are_acknowledged_although_a_handler_keeps_the_pool, "pool of 1", {}, {}),
-            (self.the_function_works_after_a_handler_has_kept_the_pool, "createInbox of 1", {}, {"SHORT_CLIENT": "own"}),
+            (self.the_function_works_after_a_handler_has_kept_the_pool, "createInbox of 1", {}, {"INBOX_CLIENT": "own"}),
         ]
         self.check(cases, still_clock=True, idle=1)
 

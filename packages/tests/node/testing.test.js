@@ -52,7 +52,7 @@ test('the inbox reads the envelopes and attributes, and what it publishes is not
   const sqs = new SQSClient({ region: 'us-east-1' });
   mock.method(sqs, 'send', async () => ({}));
   const queue = 'arn:aws:sqs:us-east-1:123456789012:next.fifo';
-  const inbox = createInbox('short', shop.pool, { unwrap: ['sns', 'eventBridge'], key: { id: 'eventBridge' }, sqs, logger: console });
+  const inbox = createInbox('create-inbox', shop.pool, { unwrap: ['sns', 'eventBridge'], key: { id: 'eventBridge' }, sqs, logger: console });
   const handler = inbox.handler(async ({ body, attributes, group }, tx) => {
     await inbox.publish(tx, queue, body, { attributes, group });
     await inbox.publish(tx, queue, 'a text', { group });

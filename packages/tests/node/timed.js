@@ -39,7 +39,7 @@ async function book(record, claim) {
 async function main() {
   const logger = { debug() {}, info() {}, warn: console.error, error: console.error };
   const consume =
-    form === 'short'
+    form === 'createInbox'
       ? createInbox('payments', pool, { ...options, logger }).handler((message, tx) => work(message.id, message.body, tx))
       : exactlyOnce('payments', (sql) => pool.query(sql), book, options);
   for await (const line of createInterface({ input: process.stdin })) {

@@ -57,7 +57,7 @@ const { inboxOn, insert, open, orders } = require('./opened');
 
 const UNFENCED = ['kysely'];
 
-for (const name of Object.keys(require('./short-clients')).filter((client) => client !== 'own')) {
+for (const name of Object.keys(require('./inbox-clients')).filter((client) => client !== 'own')) {
   test(`${name} works, and so do its guards`, async (t) => {
     const { db, run } = await open(t, name);
     let earlier;

@@ -12,7 +12,7 @@ const { deliver, lambdaContext, sqsEvent } = require('lambda-inbox/testing');
 const { Client, Pool } = require('pg');
 const { book, outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 const clock = require('./still-clock');
 
 const QUEUE = 'arn:aws:sqs:eu-central-1:123456789012:parcels';
@@ -42,7 +42,7 @@ test('a publication without await that fails in a nested transaction fails its m
 });
 
 test('such a publication fails only its own message, also beside another handler', async (t) => {
-  const inbox = createInbox('short', (await open(t, 'knex')).db, { logger: console, concurrency: 2 });
+  const inbox = createInbox('create-inbox', (await open(t, 'knex')).db, { logger: console, concurrency: 2 });
   const [started, published] = [new EventEmitter(), new EventEmitter()];
   const isRunning = once(started, 'done');
   const handler = inbox.handler(async ({ body }, tx) => {
@@ -185,7 +185,7 @@ test('two consumers with a client each run side by side', async (t) => {
 test("a pool whose queries join their caller's transaction is not taken for one client", async () => {
   const current = new AsyncLocalStorage();
   const query = (sql) => current.getStore()?.(sql) ?? shop.pool.query(sql);
-  const handler = exactlyOnce('released', query, (_, claim) => onThePool((run) => current.run(run, () => claim(query))), { concurrency: 2 });
+  const handler = exactlyOnce('exactly-once', query, (_, claim) => onThePool((run) => current.run(run, () => claim(query))), { concurrency: 2 });
   assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
   assert.doesNotMatch(shop.logged, /share one connection/);
 });
@@ -247,7 +247,7 @@ test('a claim without await commits with its work, also if handlers run at once'
       claim(run).catch(() => {});
       await run('INSERT INTO booking VALUES (pg_current_xact_id())');
     });
-  await deliver(exactlyOnce('released', (sql) => shop.pool.query(sql), work, { concurrency: 2 }), orders('a', 'b'));
+  await deliver(exactlyOnce('exactly-once', (sql) => shop.pool.query(sql), work, { concurrency: 2 }), orders('a', 'b'));
   const keys = await shop.database.query('SELECT FROM lambda_inbox.inbox JOIN booking ON inbox.xmin = booking.xmin');
   assert.equal(keys.length, 2);
 });

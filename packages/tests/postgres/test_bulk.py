@@ -98,7 +98,7 @@ class Rules(Bulk):
         records = [message("publishes with its cause", to=QUEUE, order=it) for it in ("a", "grün")]
         keys = "SELECT to_jsonb(inbox) - 'processed_at' FROM lambda_inbox.inbox ORDER BY message_id"
         stored = []
-        for form, batches in ("short", [records]), ("bulk", [records]), ("bulk", [records[:1], records[1:]]):
+        for form, batches in ("createInbox", [records]), ("bulk", [records]), ("bulk", [records[:1], records[1:]]):
             function.sql("DELETE FROM lambda_inbox.inbox; DELETE FROM lambda_inbox.outbox")
             for batch in batches:
                 self.assert_back(function, batch, [], form=form, options=BY_ORDER)
@@ -121,7 +121,7 @@ class Rules(Bulk):
     @for_each
     def test_a_message_has_the_same_fields_as_in_a_handler_for_one(self, function):
         records = [record(json.dumps({"does": "tells"}), group, {"tenant": "a"}) for group in "ab"]
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             function.sql("DELETE FROM lambda_inbox.inbox")
             self.assert_back(function, records, [], form=form)
         told = function.lines("told")

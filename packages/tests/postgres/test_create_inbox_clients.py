@@ -1,4 +1,4 @@
-"""The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
+"""createInbox with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
 import time
 
@@ -57,7 +57,7 @@ class EachClient(SideBySide):
     def test_the_log_shows_where_in_the_handler_a_query_has_failed(self, function):
         bad = message("fails in a query")
         self.assert_back(function, [bad], [bad])
-        self.assertRegex(function.report(bad)["reason"], r'short\.js:\d+|short\.py", line \d+')
+        self.assertRegex(function.report(bad)["reason"], r'inbox\.js:\d+|inbox\.py", line \d+')
 
     @for_each
     def test_a_message_has_its_effect_once_however_often_it_is_delivered(self, function):

@@ -1,4 +1,4 @@
-"""The short form on the plain drivers, which send a COMMIT together with the next message's claim."""
+"""createInbox on the plain drivers, which send a COMMIT together with the next message's claim."""
 
 import re
 import socket
@@ -100,7 +100,7 @@ class PlainDrivers(SideBySide):
         looks_up = partial(self.looks_up_first, function, wire)
         by_attribute = {"attribute": "id"}
         for _ in range(2):
-            self.assertTrue(looks_up({"Records": [message()]}, form="released"))
+            self.assertTrue(looks_up({"Records": [message()]}, form="exactlyOnce"))
         self.assertFalse(looks_up({"Records": [message()]}))
         self.assertTrue(looks_up(kinesis(("shardId-7:1", "customer", "{}"))))
         self.assertFalse(looks_up({"Records": [record("{}", attributes={"id": "order-1"})]}, options=by_attribute))

@@ -14,7 +14,7 @@ class OutdatedTables(SideBySide):
         database = with_tables(Database(scripts=[VERSION_28]))
         self.addCleanup(database.drop)
         function = self.start(function, database, AWS_LAMBDA_FUNCTION_NAME="payments")
-        forms = "short", "bulk", "released"
+        forms = "createInbox", "bulk", "exactlyOnce"
         cases = [(form, event) for form in forms for event in ({"Records": [message()]}, kinesis((form, "a", "{}")))]
         before = database.one(ROWS)
         for form, event in cases:

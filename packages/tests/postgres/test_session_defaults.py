@@ -28,7 +28,7 @@ class EveryClient(WithDefaults):
     def test_a_late_lock_fails_only_its_message_unless_a_remedy_is_chosen(self, function):
         function = self.with_default(function, "default_transaction_isolation = 'repeatable read'")
         published = f"SELECT CAST(lambda_inbox.publish('{QUEUE}', 'paid', group_id => 'ann') AS text)"
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             function.forget()
             good, late = [message(), runs(published), message()], [runs(TABLE_LOCK), runs(ADVISORY_LOCK)]
             self.assert_back(function, [good[0], late[0], good[1], late[1], good[2]], late, form=form)
@@ -42,7 +42,7 @@ class EveryClient(WithDefaults):
 
     @for_each
     def test_reset_all_commits_unless_the_handler_has_also_begun_another_transaction(self, function):
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             function.forget()
             good = [runs("RESET ALL"), message()]
             bad = runs(
@@ -57,9 +57,9 @@ class EveryForm(WithDefaults):
     def test_exactly_once_may_lock_before_its_claim_but_not_after_it(self, function):
         function = self.with_default(function, "default_transaction_isolation = serializable")
         early, late = message(before=TABLE_LOCK), message(after=TABLE_LOCK)
-        self.assert_back(function, [late, early], [late], form="released")
+        self.assert_back(function, [late, early], [late], form="exactlyOnce")
         self.assertRegex(function.report(late)["reason"], REMEDIES)
-        self.assert_back(function, [late], [], form="released", options={"allowLateLocks": True})
+        self.assert_back(function, [late], [], form="exactlyOnce", options={"allowLateLocks": True})
         self.assert_booked(function, early, late)
 
     @for_each
@@ -80,7 +80,7 @@ class EveryForm(WithDefaults):
     @for_each
     def test_nothing_is_written_if_the_default_is_read_only(self, function):
         function = self.with_default(function, "default_transaction_read_only = on")
-        for form in "short", "bulk", "released":
+        for form in "createInbox", "bulk", "exactlyOnce":
             for event in {"Records": [message()]}, kinesis((form, "a", "no JSON")):
                 self.assertNotEqual(function.invoke(event, form=form, options={"failureLog": True}), {"batchItemFailures": []})
         self.assertIn("SET default_transaction_read_only = off", str(function.invoke({"Records": [message()]})) + function.logged())
@@ -91,7 +91,7 @@ class EveryForm(WithDefaults):
     def test_a_shorter_statement_timeout_stays(self, function):
         function = self.with_default(function, "statement_timeout = '7s'")
         show = "INSERT INTO effect SELECT current_setting('statement_timeout')"
-        for form in "short", "bulk", "released":
+        for form in "createInbox", "bulk", "exactlyOnce":
             self.assert_back(function, [message("runs", sql=[show], after=show)], [], form=form, seconds=120)
         self.assertEqual(function.database.one("SELECT count(*) FROM effect WHERE id = '7s'"), 3)
 

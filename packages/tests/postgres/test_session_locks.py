@@ -30,7 +30,7 @@ class EveryClient(SideBySide):
 
     @for_each(only=shows_its_sql)
     def test_an_unlock_before_the_commit_fails_only_its_message(self, function):
-        for form in "short", "bulk":
+        for form in "createInbox", "bulk":
             function.forget()
             early = [
                 runs(call("pg_advisory_lock(61)"), call("pg_advisory_unlock(61)")),

@@ -103,7 +103,7 @@ class Checks(SideBySide):
 
     @for_each
     def test_a_message_fails_if_another_function_may_have_committed_its_key(self, like):
-        for form in "short", "bulk", "released":
+        for form in "createInbox", "bulk", "exactlyOnce":
             ledger, mailer = self.deploy(like, "ledger", "mailer")
             setup = {"form": form, "options": BY_ID}
             # The inbox stores a UUID in lower case.
@@ -146,7 +146,7 @@ class Checks(SideBySide):
 
     @for_each
     def test_a_refused_duplicate_holds_up_only_its_own_group(self, like):
-        for form in "short", "released":
+        for form in "createInbox", "exactlyOnce":
             ledger, mailer = self.deploy(like, "ledger", "mailer")
             taken = copy_for("ledger", "e-2")
             self.assert_back(ledger, [taken], [], form=form, options=BY_ID)
@@ -226,7 +226,7 @@ class Checks(SideBySide):
         (function,) = self.deploy(like, "f")
         function.sql((ROOT / "tests/citus/stand_in.sql").read_text())
         event = {"Records": [message()]}
-        for form in "short", "short", "bulk", "released":
+        for form in "createInbox", "createInbox", "bulk", "exactlyOnce":
             self.assertRegex(function.invoke(event, form=form)["error"], "has Citus.*run the migration")
         function.sql("BEGIN; LOCK lambda_inbox.inbox_reader")
         self.assertIn("cannot use its database", function.invoke(event)["error"])

@@ -1,4 +1,4 @@
-"""Functions on DynamoDB, which take events as short.py does. A handler adds 1 to the counter of its message."""
+"""Functions on DynamoDB, which take events as inbox.py does. A handler adds 1 to the counter of its message."""
 
 import asyncio
 import json

@@ -8,11 +8,11 @@ import sys
 import types
 import uuid
 
-import short_clients
+import inbox_clients
 
 PACKAGE = os.path.join("packages", "python", "lambda_inbox")
 name, joins = sys.argv[1], sys.argv[2:] == ["join"]
-client = short_clients.CLIENTS[name](os.environ["DATABASE_URL"], 2)
+client = inbox_clients.CLIENTS[name](os.environ["DATABASE_URL"], 2)
 imported, connections = [], []
 
 

@@ -12,8 +12,8 @@ import uuid
 from collections import Counter
 
 import clients
+import inbox_clients
 import psycopg
-import short_clients
 from lambda_inbox import create_inbox, exactly_once, once_on_redis
 
 name, places, url = sys.argv[1], re.compile(sys.argv[2]), os.environ["DATABASE_URL"]
@@ -66,7 +66,7 @@ def own_transaction(client):
     return handler
 
 
-def short(client):
+def with_create_inbox(client):
     @create_inbox("payments", client.db).handler
     def handler(message, tx):
         arm(message.record)
@@ -96,8 +96,8 @@ def deliver(*messages):
 
 if name == "redis":
     function = on_redis()
-elif name.startswith("short "):
-    function = short(short_clients.CLIENTS[name.removeprefix("short ")](url, 1))
+elif name.startswith("create_inbox "):
+    function = with_create_inbox(inbox_clients.CLIENTS[name.removeprefix("create_inbox ")](url, 1))
 else:
     function = own_transaction(client := (clients.CLIENTS | {"only connection": OnlyConnection})[name](url))
 

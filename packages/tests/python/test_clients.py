@@ -1,4 +1,4 @@
-"""Python's short form keeps what pools and sessions promise, and refuses what cannot be safe."""
+"""create_inbox keeps what pools and sessions promise, and refuses what cannot be safe."""
 
 import asyncio
 

@@ -12,7 +12,7 @@ import psycopg
 import psycopg2
 from python import still_clock
 from python.existing import Existing, create_inbox, put, run, save
-from python.short_clients import Django
+from python.inbox_clients import Django
 from support import record
 
 from lambda_inbox import Permanent, exactly_once  # isort: skip

@@ -12,7 +12,7 @@ from functools import cache, partial
 import psycopg
 import psycopg2.extras
 from python.existing import Existing, create_inbox, deliver, put, run, save, taken
-from python.short_clients import Django
+from python.inbox_clients import Django
 from python.test_python import QUEUE, Effect, Permanent
 from sqlalchemy import create_engine, event, func, select, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker

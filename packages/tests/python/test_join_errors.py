@@ -11,7 +11,7 @@ import psycopg2
 import psycopg2.pool
 import psycopg_pool
 from python.existing import Existing, create_inbox, put, run, save, taken
-from python.short_clients import Django
+from python.inbox_clients import Django
 from sqlalchemy import create_engine, exc, text
 from sqlalchemy.orm import Session
 from support import ROOT, record

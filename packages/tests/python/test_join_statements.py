@@ -7,7 +7,7 @@ from unittest import mock
 import psycopg2.pool
 import psycopg_pool
 from python.existing import Existing, create_inbox, put, run, save, taken
-from python.short_clients import Django
+from python.inbox_clients import Django
 from support import record
 from support.wire import Wire
 

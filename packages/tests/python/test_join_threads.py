@@ -15,7 +15,7 @@ import psycopg2.pool
 import psycopg_pool
 from python import still_clock
 from python.existing import Existing, create_inbox, put, run, save, taken
-from python.short_clients import Django
+from python.inbox_clients import Django
 from python.test_python import Permanent
 from sqlalchemy import select
 from sqlalchemy.orm import Session

@@ -6,7 +6,7 @@ from functools import cache, partial
 
 import psycopg2.sql
 import pymysql
-from python.short_clients import Django
+from python.inbox_clients import Django
 from python.test_python import BOOKED, Case, Effect, create_inbox
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.orm import Session, sessionmaker

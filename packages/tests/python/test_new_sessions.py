@@ -12,7 +12,7 @@ from psycopg.adapt import Dumper
 from psycopg.sql import SQL
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from python.existing import Existing, put, run
-from python.short_clients import Django
+from python.inbox_clients import Django
 from sqlalchemy import create_engine, text
 from support import record
 

@@ -8,7 +8,7 @@ from unittest import mock
 
 import psycopg
 from python.calling import Calling, pay
-from python.short_clients import Own
+from python.inbox_clients import Own
 from support import PgBouncer, is_chosen, record
 from support.clients import PYTHON
 from support.waiting import wait_until

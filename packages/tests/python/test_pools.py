@@ -18,7 +18,7 @@ import asyncpg
 import psycopg2.pool
 import psycopg_pool
 from python.existing import Existing, create_inbox
-from python.short_clients import Django
+from python.inbox_clients import Django
 from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import create_async_engine
 from support import record

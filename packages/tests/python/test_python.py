@@ -81,7 +81,7 @@ class Case(WithDatabase):
 BOOKED = ("processed", None, True)
 
 
-class ShortForm(Case):
+class CreateInboxForm(Case):
     def test_a_handler_that_does_not_fit_is_refused_at_the_start(self):
         def plain(message, tx): ...
         async def waiting(message, tx): ...
@@ -242,7 +242,7 @@ class ShortForm(Case):
         self.assertEqual([line for line in output.splitlines() if line.startswith("hook")], ["hook SELECT 1"])
 
 
-class ReleasedForm(Case):
+class ExactlyOnceForm(Case):
     def test_a_large_batch_is_asked_about_in_parts_and_only_as_far_as_it_has_run(self):
         asked, ran = [], []
 

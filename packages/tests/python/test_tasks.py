@@ -1,4 +1,4 @@
-"""In Python's short form, work that a handler leaves behind is never lost, and work that hangs is stopped."""
+"""With create_inbox, work that a handler leaves behind is never lost, and work that hangs is stopped."""
 
 import asyncio
 import contextvars

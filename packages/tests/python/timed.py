@@ -43,7 +43,7 @@ async def handle(message, tx):
     await work(message.id, message.body, tx)
 
 
-if form == "short":
+if form == "createInbox":
     consume = create_inbox("payments", pool, logger=logging.getLogger(), **options).handler(handle)
 else:
     consume = exactly_once("payments", query, **options)(book)

@@ -8,7 +8,7 @@ import os
 import sys
 from contextlib import suppress
 
-from short_clients import CLIENTS
+from inbox_clients import CLIENTS
 
 # What the tracer has seen.
 spans = []

@@ -1,4 +1,4 @@
-"""What a handler of the short form gets, and what becomes of a message that cannot be processed."""
+"""What a handler of createInbox gets, and what becomes of a message that cannot be processed."""
 
 import json
 
@@ -31,7 +31,7 @@ class Messages(SideBySide):
     @for_each
     def test_both_forms_give_the_idempotency_key_of_rust_and_the_context(self, function):
         case = conformance("stamp_and_outbox")[0]
-        for form in "short", "released":
+        for form in "createInbox", "exactlyOnce":
             function.forget()
             self.assert_back(function, [message("tells") | {"messageId": case["event"]["Records"][0]["messageId"]}], [], form=form)
             told = function.lines("told")[0]["told"]

@@ -131,7 +131,7 @@ class Reading(unittest.TestCase):
         self.assertEqual(judge(message, None).outcome, "poison")
         self.assertIn("nested too deeply", str(message.state.error))
 
-    def test_the_handler_of_the_released_form_still_gets_the_test_message_of_s3(self):
+    def test_the_handler_of_exactly_once_still_gets_the_test_message_of_s3(self):
         event = sqs('{"Service":"Amazon S3","Event":"s3:TestEvent"}')
         options = [{}, {"attribute": "ref"}, {"key": "/id"}, {"unwrap": ["sns"]}, {"handles_s3_test_events": False}]
         self.assertEqual([first(event, **it).is_ignored for it in options], [False, False, True, True, True])

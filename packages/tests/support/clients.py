@@ -1,4 +1,4 @@
-"""The clients that createInbox takes, by their names in node/short-clients.js and python/short_clients.py."""
+"""The clients that createInbox takes, by their names in node/inbox-clients.js and python/inbox_clients.py."""
 
 NODE = [
     "pg",

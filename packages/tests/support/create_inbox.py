@@ -1,4 +1,4 @@
-"""What the tests of the short form share: a function with its database, and a way to run one test on several functions at once."""
+"""What the tests of createInbox share: a function with its database, and a way to run one test on several functions at once."""
 
 import functools
 import json
@@ -41,7 +41,7 @@ def with_tables(database):
 
 
 class Function:
-    """A process of short.js or short.py. It keeps one Lambda handler for each setup that it is given."""
+    """A process of inbox.js or inbox.py. It keeps one Lambda handler for each setup that it is given."""
 
     def __init__(self, language, client, database, variables=None):
         self.language, self.client, self.database = language, client, database
@@ -49,14 +49,14 @@ class Function:
         variables = (
             {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables(emulator.URL) | (variables or {})
         )
-        self.consumer = Consumer(language, client, database.url, program="short", variables=variables)
+        self.consumer = Consumer(language, client, database.url, program="inbox", variables=variables)
         self.printed, self.log_begins = [], 0
 
     def invoke(self, event, seconds=30, options=None, still_clock=False, idle=0, **setup):
         """Returns the response, or the error as {"error": text}. Without an event it only creates the handler.
 
         Consumer.invoke explains `still_clock` and `idle`."""
-        usual = {"client": self.client, "url": self.database.url, "pool": 3, "consumer": "payments", "form": "short"}
+        usual = {"client": self.client, "url": self.database.url, "pool": 3, "consumer": "payments", "form": "createInbox"}
         process = self.consumer.process
         if process.poll() is not None:
             raise AssertionError(f"the process has ended: {self.consumer.logged()[-1500:]}")

@@ -70,17 +70,17 @@ class Shop(unittest.TestCase):
         return [row["id"] for row in self.database.query("SELECT id FROM booking ORDER BY id")]
 
 
-class ShortForm(Shop):
+class CreateInboxForm(Shop):
     def form(self, work, **options):
         """Makes a function from `work(body, tx, record)`."""
-        return create_inbox("short", self.connect, **options).handler(lambda message, tx: work(message.body, tx, message.record))
+        return create_inbox("create-inbox", self.connect, **options).handler(lambda message, tx: work(message.body, tx, message.record))
 
 
-class ReleasedForm(Shop):
+class ExactlyOnceForm(Shop):
     def form(self, work, **options):
         connection = self.connect()
 
-        @exactly_once("released", connection.execute, **options)
+        @exactly_once("exactly-once", connection.execute, **options)
         def handler(record, claim):
             with connection.transaction():
                 claim(connection)

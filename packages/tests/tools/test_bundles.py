@@ -18,14 +18,14 @@ import { deliverTwice, sqsEvent } from 'lambda-inbox/testing';
 import pg from 'pg';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-const inbox = createInbox('short', pool, { key: '/id', logger: { debug() {}, info() {}, warn() {}, error() {} } });
-const short = inbox.handler(async (message, tx) => {
+const inbox = createInbox('create-inbox', pool, { key: '/id', logger: { debug() {}, info() {}, warn() {}, error() {} } });
+const withCreateInbox = inbox.handler(async (message, tx) => {
   await inbox.publish(tx, 'arn:aws:sqs:us-east-1:123456789012:next', await inbox.once('charge', message.body, () => 'charge-1'));
 });
-const released = exactlyOnce('released', (sql) => pool.query(sql), (record, claim) => claim.nothing());
+const withExactlyOnce = exactlyOnce('exactly-once', (sql) => pool.query(sql), (record, claim) => claim.nothing());
 
 migrate().then(async ({ before }) => {
-  const results = [...(await deliverTwice(short, sqsEvent({ id: 1 }))), ...(await deliverTwice(released, sqsEvent('')))];
+  const results = [...(await deliverTwice(withCreateInbox, sqsEvent({ id: 1 }))), ...(await deliverTwice(withExactlyOnce, sqsEvent('')))];
   console.log(before, ...results.map(({ outcome }) => outcome));
   await pool.end();
 });

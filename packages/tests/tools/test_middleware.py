@@ -57,9 +57,9 @@ class EachForm:
         self.assertEqual(self.database.query("TABLE lambda_inbox.inbox_parked"), [])
 
 
-class Released(EachForm, forms.ReleasedForm):
+class ExactlyOnce(EachForm, forms.ExactlyOnceForm):
     pass
 
 
-class Short(EachForm, forms.ShortForm):
+class CreateInbox(EachForm, forms.CreateInboxForm):
     pass

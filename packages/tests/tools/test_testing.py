@@ -59,11 +59,11 @@ class EachForm:
         self.assertEqual(self.booked(), ["b", "c"])
 
 
-class Released(EachForm, forms.ReleasedForm):
+class ExactlyOnce(EachForm, forms.ExactlyOnceForm):
     pass
 
 
-class Short(EachForm, forms.ShortForm):
+class CreateInbox(EachForm, forms.CreateInboxForm):
     def test_a_real_failure_is_printed_and_a_planned_one_is_not(self):
         with redirect_stderr(io.StringIO()) as printed:
             deliver_with_failure(self.form(book), batch_of(sqs_event({"id": "a"}), sqs_event({"id": "bad"}, id="m-2")))
@@ -71,7 +71,7 @@ class Short(EachForm, forms.ShortForm):
 
     def test_the_inbox_reads_the_envelopes_and_attributes(self):
         queue = "arn:aws:sqs:us-east-1:123456789012:next.fifo"
-        inbox = create_inbox("short", self.connect, unwrap=["sns", "event_bridge"], key="/id")
+        inbox = create_inbox("create-inbox", self.connect, unwrap=["sns", "event_bridge"], key="/id")
 
         @inbox.handler
         def handler(message, tx):

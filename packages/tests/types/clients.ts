@@ -1,4 +1,4 @@
-// The short form: `tx` has the type of each client's own transaction, and `message.body` that of the schema.
+// createInbox: `tx` has the type of each client's own transaction, and `message.body` that of the schema.
 
 import { PrismaPg } from '@prisma/adapter-pg';
 import { PrismaClient } from '@prisma/client';

@@ -142,7 +142,7 @@ exactly_once("a", print, schema=Order)  # type: ignore[call-arg]
 
 
 @exactly_once("a", print, key="/id", mismatch="report")
-async def released(record: dict[str, Any], claim: Claim) -> None:
+async def with_exactly_once(record: dict[str, Any], claim: Claim) -> None:
     assert_type(claim.idempotency_key, str)
     await claim(AsyncSession(async_engine))
     await claim(await async_engine.connect())

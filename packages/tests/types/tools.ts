@@ -11,15 +11,15 @@ import { Pool } from 'pg';
 
 const pool = new Pool();
 const options = { logger: new Logger(), sqs: new SQSClient(), sns: new SNSClient() };
-export const short: SQSHandler = createInbox('shop', pool, options).handler(async () => {});
-export const released: SQSHandler = exactlyOnce('shop', (sql) => pool.query(sql), async (_record, claim) => claim.nothing(), options);
+export const withCreateInbox: SQSHandler = createInbox('shop', pool, options).handler(async () => {});
+export const withExactlyOnce: SQSHandler = exactlyOnce('shop', (sql) => pool.query(sql), async (_record, claim) => claim.nothing(), options);
 
 export const event: SQSEvent = batchOf(sqsEvent(snsEnvelope({ id: 1 })), sqsEvent('text', { group: 'g' }));
 export const context: Context = lambdaContext();
 
 export async function use(): Promise<number> {
   await pool.query(migrationStatement());
-  const [result] = await deliver(short, event);
+  const [result] = await deliver(withCreateInbox, event);
   // @ts-expect-error There is no such outcome.
   if (result?.outcome === 'duplicates') return 0;
   // @ts-expect-error The URL is a text.

@@ -2,7 +2,7 @@
 
 // The clients for exactlyOnce, with a pool of any size, and those for Redis.
 
-const shortClients = require('../../node/short-clients');
+const inboxClients = require('../../node/inbox-clients');
 
 const ignore = () => {};
 
@@ -39,7 +39,7 @@ const transactions = {
 };
 
 async function ownTransactions(name, url, max) {
-  const { db, run: usual } = await (unsafe[name] ?? shortClients[name])(url, max);
+  const { db, run: usual } = await (unsafe[name] ?? inboxClients[name])(url, max);
   const run = name === 'prisma' ? (on, sql) => on.$queryRawUnsafe(sql) : usual;
   const pool = { pg: db, 'drizzle on pg': db.$client }[name];
   pool?.on('error', ignore).on('connect', (client) => client.on('error', ignore));

@@ -5,7 +5,7 @@
 const { writeSync } = require('node:fs');
 const { createInterface } = require('node:readline');
 const { createInbox, exactlyOnce, onceOnRedis } = require('lambda-inbox');
-const shortClients = require('../../node/short-clients');
+const inboxClients = require('../../node/inbox-clients');
 const { ownTransactions, redisClient } = require('./clients');
 const { perform } = require('./perform');
 
@@ -33,8 +33,8 @@ const forms = {
     return exactlyOnce('hostile', query, handler, { concurrency });
   },
 
-  async short() {
-    const client = await shortClients[name](url, pool);
+  async createInbox() {
+    const client = await inboxClients[name](url, pool);
     const inbox = createInbox('hostile', client.db, { ...client.options, concurrency });
     return inbox.handler((message, tx) =>
       perform(runOf(message.text), { sql: (text) => client.run(tx, text), publish: (body) => inbox.publish(tx, QUEUE, body) }),
@@ -42,7 +42,7 @@ const forms = {
   },
 
   async bulk() {
-    const client = await shortClients[name](url, pool);
+    const client = await inboxClients[name](url, pool);
     const inbox = createInbox('hostile', client.db, { ...client.options, concurrency });
     return inbox.bulkHandler(async (messages, tx) => {
       for (const [message, run] of messages.map((it) => [it, runOf(it.text)])) {

@@ -12,7 +12,7 @@ from functools import partial
 from types import SimpleNamespace
 
 import clients
-import short_clients
+import inbox_clients
 from lambda_inbox import create_inbox, exactly_once, once_on_redis
 from perform import Handler, finish
 
@@ -59,14 +59,14 @@ def own():
     return exactly_once("hostile", client.query)(handle_async if is_async else handle)
 
 
-def short():
-    client = short_clients.CLIENTS[setup.client](setup.url, setup.pool)
+def with_create_inbox():
+    client = inbox_clients.CLIENTS[setup.client](setup.url, setup.pool)
     inbox = create_inbox("hostile", client.db, concurrency=setup.concurrency)
     return inbox.handler(as_handler(lambda message, tx: perform(message.text, partial(client.run, tx), partial(inbox.publish, tx, QUEUE))))
 
 
 def bulk():
-    client = short_clients.CLIENTS[setup.client](setup.url, setup.pool)
+    client = inbox_clients.CLIENTS[setup.client](setup.url, setup.pool)
     inbox = create_inbox("hostile", client.db, concurrency=setup.concurrency)
 
     async def handle(messages, tx):
@@ -101,7 +101,7 @@ def dynamodb():
 logging.basicConfig(format="%(message)s")
 if setup.has_idle_thread:
     threading.Thread(target=threading.Event().wait, daemon=True).start()
-function = {"own": own, "short": short, "bulk": bulk, "redis": redis, "dynamodb": dynamodb}[setup.form]()
+function = {"own": own, "createInbox": with_create_inbox, "bulk": bulk, "redis": redis, "dynamodb": dynamodb}[setup.form]()
 tell()
 for line in sys.stdin:
     invocation = json.loads(line)

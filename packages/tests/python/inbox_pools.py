@@ -1,11 +1,11 @@
-"""Where the connections of short.py come from: our own `connect`, or a pool that the rest of a program uses too."""
+"""Where the connections of inbox.py come from: our own `connect`, or a pool that the rest of a program uses too."""
 
 import inspect
 import os
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 
-from short_clients import Client
+from inbox_clients import Client
 
 
 class Connect(Client):

@@ -1,12 +1,12 @@
 'use strict';
 
-// Functions in the short form, or in the released one. Each line of standard input has an event and the setup of the function that
+// Functions of createInbox or exactlyOnce. Each line of standard input has an event and the setup of the function that
 // takes it. The field `does` of a message's body says what its handler does.
 
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { createInbox, exactlyOnce, BulkError, Permanent } = require('lambda-inbox');
-const clients = require('./short-clients');
+const clients = require('./inbox-clients');
 const clock = require('./still-clock');
 
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
@@ -113,7 +113,7 @@ function handlerFor(inbox, name, url, { db, run, nest, commit = (tx) => run(tx, 
   };
 }
 
-function released(consumer, { db }, options) {
+function withExactlyOnce(consumer, { db }, options) {
   const book = async (record, claim) => {
     const client = await db.connect();
     try {
@@ -165,10 +165,10 @@ async function create({ client: name, url, consumer, form, options: { schema, lo
     const method = (level) => [level, (message, fields) => print({ own: { level, message, ...fields } })];
     options.logger = Object.fromEntries(['debug', 'info', 'warn', 'error'].map(method));
   }
-  if (form === 'released') return released(consumer, client, options);
+  if (form === 'exactlyOnce') return withExactlyOnce(consumer, client, options);
   const inbox = createInbox(consumer, client.db, { ...client.options, ...options });
   const handle = handlerFor(inbox, name, url, client);
-  if (form === 'short') return inbox.handler(handle);
+  if (form === 'createInbox') return inbox.handler(handle);
   return inbox.bulkHandler(async (messages, tx) => {
     print({ set: messages.map(({ body }) => body.n) });
     for (const message of messages) await handle(message, tx);

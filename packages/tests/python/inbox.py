@@ -1,4 +1,4 @@
-"""Functions in the short form, or in the released one. Each line of standard input has an event and the setup of the function that
+"""Functions of create_inbox or exactly_once. Each line of standard input has an event and the setup of the function that
 takes it. The field `does` of a message's body says what its handler does."""
 
 import asyncio
@@ -17,9 +17,9 @@ from typing import Literal
 import lambda_inbox
 import psycopg
 import still_clock
+from inbox_clients import CLIENTS
+from inbox_pools import CONNECTS, fill, note_pool
 from lambda_inbox import BulkError, Permanent, create_inbox, exactly_once
-from short_clients import CLIENTS
-from short_pools import CONNECTS, fill, note_pool
 
 # Each pair lets a task go on that an earlier handler has left behind.
 sleepers = []
@@ -279,7 +279,7 @@ class Handler:
         show(told=told | {"count": it.receive_count, "idempotency": it.idempotency_key, "request": it.context.aws_request_id})
 
 
-def short(consumer, client, url, options, is_bulk):
+def with_create_inbox(consumer, client, url, options, is_bulk):
     inbox = create_inbox(consumer, client.db, **options)
 
     async def handle(given, tx):
@@ -294,7 +294,7 @@ def short(consumer, client, url, options, is_bulk):
     return (inbox.bulk_handler if is_bulk else inbox.handler)(handle if client.is_async else handle_at_once)
 
 
-def released(consumer, url, options):
+def with_exactly_once(consumer, url, options):
     connection = psycopg.connect(url, autocommit=True)
 
     def book(record, claim):
@@ -336,12 +336,12 @@ def create(client, url, pool, consumer, form, options, copy=None):
         options["logger"] = logging.getLogger("own")
         options["logger"].setLevel(logging.DEBUG)
         options["logger"].handlers, options["logger"].propagate = [Printer()], False
-    if form == "released":
-        return released(consumer, url, options), None
+    if form == "exactlyOnce":
+        return with_exactly_once(consumer, url, options), None
     opened = (CONNECTS | CLIENTS)[client](url, pool)
     if client == "asyncpg":
         note_pool(opened)
-    return short(consumer, opened, url, options, form == "bulk"), opened
+    return with_create_inbox(consumer, opened, url, options, form == "bulk"), opened
 
 
 def do_chore(name, client, size):
