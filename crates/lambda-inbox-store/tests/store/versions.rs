@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         37,
-        "4458dbb212834ff5983860d3b183f4322122c7820b909df3e8ed2fc499bf9a34",
+        "80c13f4aae61b445cdef313e12a182b935ec2566901efb892eb50724032e5b7f",
     ),
 ];
 

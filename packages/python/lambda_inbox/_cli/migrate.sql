@@ -3291,6 +3291,7 @@ DECLARE
     state jsonb := jsonb_build_object('settings', settings) || '{"tasks": [], "deleted": {"inbox": {}}, "rows": 0, "batches": 0}';
     kept_seconds jsonb := '{}';
     tasks jsonb;
+    stopped text;
 BEGIN
     PERFORM "lambda_inbox".check_source_retention(settings, names);
     -- Each consumer has its override, or else the default. A prune of all consumers uses the retention in inbox_retention if that is longer,
@@ -3312,13 +3313,17 @@ BEGIN
     tasks := jsonb_build_array(jsonb_build_object('table', 'outbox', 'seconds', settings -> 'outbox_retention'));
     IF names IS DISTINCT FROM '{}' THEN
         tasks := tasks || jsonb_build_object('table', 'inbox_failure', 'consumers', names, 'seconds', settings -> 'failure_retention');
-        -- The consumer with the oldest key is next. One without keys gets a task too, because its stored results of `once` can outlast them.
-        SELECT tasks || coalesce(jsonb_agg(jsonb_build_object(
-            'table', 'inbox', 'consumers', ARRAY[name], 'seconds', coalesce(kept_seconds -> name, kept_seconds -> '*')::float8 - grace
-        ) ORDER BY age DESC NULLS LAST, name), '[]')
-        INTO tasks
-        FROM jsonb_object_keys(kept_seconds - '*') AS known (name) FULL JOIN "lambda_inbox".oldest_keys() AS oldest (name, age) USING (name)
-        WHERE names IS NULL OR name = ANY (names);
+        BEGIN
+            -- The consumer with the oldest key is next. One without keys gets a task too, because its results of `once` can outlast them.
+            SELECT tasks || coalesce(jsonb_agg(jsonb_build_object(
+                'table', 'inbox', 'consumers', ARRAY[name], 'seconds', coalesce(kept_seconds -> name, kept_seconds -> '*')::float8 - grace
+            ) ORDER BY age DESC NULLS LAST, name), '[]')
+            INTO tasks
+            FROM jsonb_object_keys(kept_seconds - '*') AS known (name) FULL JOIN "lambda_inbox".oldest_keys() AS oldest (name, age) USING (name)
+            WHERE names IS NULL OR name = ANY (names);
+        EXCEPTION WHEN lock_not_available THEN
+            stopped := 'locked';
+        END;
         -- prune() deletes a stored result only when inbox_retention.pruned_until has passed it. Dropping a partition doesn't advance that
         -- time, so this task deletes results by their age.
         IF settings @> '{"prunes_partitions": true, "dry_run": false}' AND to_regclass('"lambda_inbox".inbox_by_time') IS NOT NULL THEN
@@ -3330,7 +3335,7 @@ BEGIN
     -- Concurrent prunes must lock their rows in the same order, or they could deadlock.
     PERFORM "lambda_inbox".note_prune(name, coalesce((settings -> 'retention_per_consumer' ->> name)::float8, default_retention), NULL)
     FROM unnest(coalesce(names, '{*}')) AS name WHERE settings @> '{"dry_run": false}' ORDER BY name COLLATE "C";
-    RETURN state || jsonb_build_object('tasks', tasks, 'kept_seconds', kept_seconds);
+    RETURN state || jsonb_build_object('tasks', tasks, 'kept_seconds', kept_seconds, 'stopped', stopped);
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     RETURN state || jsonb_build_object('kept_seconds', kept_seconds, 'stopped', 'locked');
 END $_______________________________________________________________$;

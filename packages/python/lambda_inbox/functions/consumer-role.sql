@@ -32,7 +32,8 @@ BEGIN
         'EXECUTE is_first_row_of_a_claim', 'EXECUTE flush', 'EXECUTE claim', 'EXECUTE has_committed', 'EXECUTE stored_id',
         'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failed_attempt', 'EXECUTE readable',
         'EXECUTE watch_locks', 'EXECUTE limit_statement_time', 'EXECUTE next_outbox_position', 'EXECUTE lock_unsent', 'EXECUTE note_sent',
-        'EXECUTE check_consumer', 'EXECUTE note_reader', 'EXECUTE former_name', 'EXECUTE other_readers', 'EXECUTE refuse_duplicates'
+        'EXECUTE check_consumer', 'EXECUTE note_reader', 'EXECUTE former_name', 'EXECUTE other_readers', 'EXECUTE refuse_duplicates',
+        'EXECUTE may_have_calls', 'EXECUTE has_earlier_calls', 'EXECUTE find_earlier_calls', 'EXECUTE prove_without_calls'
     ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
         ARRAY['SELECT inbox_by_time', 'INSERT inbox_by_time']
     END) <@ ARRAY(
@@ -56,6 +57,9 @@ BEGIN
         -- For the checks of the consumer name.
         GRANT EXECUTE ON FUNCTION lambda_inbox.check_consumer, lambda_inbox.note_reader, lambda_inbox.former_name,
             lambda_inbox.other_readers, lambda_inbox.refuse_duplicates TO "lambda_inbox_consumer";
+        -- For the check that a message has not skipped a call.
+        GRANT EXECUTE ON FUNCTION lambda_inbox.may_have_calls, lambda_inbox.has_earlier_calls, lambda_inbox.find_earlier_calls,
+            lambda_inbox.prove_without_calls TO "lambda_inbox_consumer";
         -- For functions in other languages.
         GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
             TO "lambda_inbox_consumer";

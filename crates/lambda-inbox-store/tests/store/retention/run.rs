@@ -96,14 +96,16 @@ async fn a_batch_without_time_ends_after_one_slice_and_the_next_batch_continues(
 
 #[tokio::test]
 async fn a_locked_table_does_not_keep_the_others_from_being_pruned() {
-    for (table, keys_left, failures_left) in [("inbox", 2, 0), ("inbox_failure", 0, 3)] {
+    for (table, keys_left, failures_left) in [
+        ("inbox IN SHARE MODE", 2, 0),
+        ("inbox", 2, 0),
+        ("inbox_failure IN SHARE MODE", 0, 3),
+    ] {
         let mut world = World::new().await;
         world.keys("payments", 1, 40.0 * DAY).await;
         world.keys("refunds", 1, 40.0 * DAY).await;
         world.run(OLD_FAILURES).await;
-        world
-            .run(format!("BEGIN; LOCK lambda_inbox.{table} IN SHARE MODE"))
-            .await;
+        world.run(format!("BEGIN; LOCK lambda_inbox.{table}")).await;
         let report = world.prune(usual()).await;
         assert_eq!(report.stopped, Some(Stopped::Locked), "{table}");
         let left = (
