@@ -62,7 +62,8 @@ async fn a_kill_between_two_invoices_creates_each_once() {
         let hold = hub.world.proxy.hold_before(statement.as_bytes());
         let first = killed_at(&mut hub.function, &event([record.clone()]), hold.held()).await;
         assert_eq!(first, Invocation::Crashed);
-        assert_eq!(hub.world.count("lambda_inbox.inbox_call").await, 1);
+        let calls = "lambda_inbox.inbox_call WHERE name <> ''";
+        assert_eq!(hub.world.count(calls).await, 1);
         let without_result = "lambda_inbox.inbox_call WHERE result IS NULL";
         assert_eq!(hub.world.count(without_result).await, unknown);
 

@@ -127,6 +127,20 @@ async fn accepting_a_skip_even_twice_does_not_accept_another_request() {
 }
 
 #[tokio::test]
+async fn a_call_that_becomes_independent_cannot_replace_a_skipped_one_until_that_is_accepted() {
+    let mut world = World::new().await;
+    charge(&mut world, "NULL", "'first-provider'", "x").await;
+    skip_all(&mut world).await;
+    for expected in ["retry", "call"] {
+        let run = new_run(&world).await;
+        let independent = format!("{}, true", run.id);
+        let state = charge(&mut world, &independent, "'second-provider'", "x").await;
+        assert_eq!(state, expected);
+        accept_all(&mut world).await;
+    }
+}
+
+#[tokio::test]
 async fn the_prune_keeps_a_call_while_it_blocks_its_message() {
     let prune = "delete_results(NULL, now() + interval '1 year', false, 100, NULL)";
     for id in ["NULL", "'a'"] {
