@@ -2,7 +2,6 @@
 
 // One run of the prune. The SQL functions in migrations/08_prune_run.sql decide what to delete, and write the report.
 
-const { setTimeout: sleep } = require('node:timers/promises');
 const { ask } = require('./ask');
 
 /** @import { Run } from './connection.js' */
@@ -29,7 +28,7 @@ async function prune(run, settings, isDryRun, until) {
   let state = await ask(run, 'begin_prune', settingsJson(settings, isDryRun));
   while (state.tasks.length && Date.now() < deadline) {
     state = await ask(run, 'prune_batch', JSON.stringify(state), Math.min(deadline - Date.now(), BATCH_MAX_MS) / 1000);
-    if (state.tasks.length) await sleep(PAUSE_MS);
+    if (state.tasks.length) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
   const report = await ask(run, 'end_prune', JSON.stringify(state));
   return { answer: answerOf(settings, report), report };

@@ -121,7 +121,7 @@ class PlainDrivers(SideBySide):
         wire = self.wire(function)
         self.assert_back(function, [message()], [], url=wire.url, pool=1)
         # The driver's own statements are left out, and asyncpg sends some of ours twice.
-        steps = "pg_trigger|has_function_privilege|check_consumer\\(|look_up|claim_message|INSERT INTO effect|prove|COMMIT"
+        steps = "pg_trigger|has_function_privilege|check_consumer\\(|look_up|claim_message|INSERT INTO effect|prove(?=\\w*\\()|COMMIT"
         sent = [set(found) for sql, _ in groupby(wire.statements()) if (found := re.findall(steps, sql))]
         checks = [{"pg_trigger", "has_function_privilege"}, {"check_consumer("}]
         # In a query of its own, Python asks whether the first handler has written anything.

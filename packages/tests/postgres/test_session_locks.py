@@ -57,8 +57,8 @@ class EveryClient(SideBySide):
     @for_each(only=is_built_in)
     def test_a_lock_ends_with_its_message(self, function):
         lock = call("pg_advisory_lock(63)")
-        # The division fails if the previous message still holds its lock.
-        check = f"SELECT 1 / (1 - ({HELD}))"
+        # The division fails if the previous message still holds its lock. With asyncpg, the current message's claim holds another.
+        check = f"SELECT 1 / (1 - ({HELD} AND (classid, objid) = (0, 63)))"
         for ending in "SELECT 1", "SELECT 1 / 0", "INSERT INTO deferred VALUES (1), (1)":
             function.forget()
             first, second, last = runs(lock, ending), runs(check), runs(lock, ending)
