@@ -120,8 +120,8 @@ class Runbooks(unittest.TestCase):
         load_version_32(subscriber)
         psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
         variables = os.environ | {"SUBSCRIBER_URL": subscriber.url, "PATH": f"{os.path.dirname(psql)}:{os.environ['PATH']}"}
-        for block in "subscriber-call-columns", "subscriber-retry-columns":
-            subprocess.run(["bash", "-ec", marked(block)], env=variables, check=True, stdout=subprocess.DEVNULL)
+        for block in marked("subscriber-call-columns"), marked("subscriber-retry-columns"):
+            subprocess.run(["bash", "-ec", block], env=variables, check=True, stdout=subprocess.DEVNULL)
         self.assertEqual(subscriber.one(columns), self.database.one(columns))
         subscriber.connection.execute(MIGRATION)
         self.assertEqual(subscriber.one(columns), self.database.one(columns))
