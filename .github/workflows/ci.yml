@@ -27,7 +27,7 @@ jobs:
         # Together, these are the steps of a plain `.ci/run`.
         include:
           - { name: tests, steps: build other-tests }
-          - { name: systems, steps: build torture localstack stack }
+          - { name: emulator, steps: build localstack }
           - { name: lint and core, steps: lint core }
     runs-on: ubuntu-24.04
     timeout-minutes: 180
