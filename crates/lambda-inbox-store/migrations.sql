@@ -2124,7 +2124,8 @@ BEGIN
         WHERE (c.id, c.name, c.consumer) = (skipped.call_id, skipped.name, $1);
         reason := coalesce(reason, format(
             'this attempt has not reached the earlier call %s. %s, and run `inboxctl calls accept %s`, which also lets new calls be made, '
-            'such as a second charge. If retries may skip the call, enable its option `independent`, which is only safe for IDs from the body',
+            'such as a second charge. If no other call can replace it, its option `independent` lets future messages skip it, which is '
+            'only safe for IDs from the body',
             to_json(skipped.name),
             CASE WHEN skipped.is_unknown THEN 'Resolve its unknown outcome with `inboxctl calls`. If it was made, record' ELSE 'Record' END
                 || ' or reverse it',
@@ -2318,8 +2319,18 @@ BEGIN
     IF $4 IS NULL THEN
         RETURN json_build_object('state', 'retry', 'reason', format(
             '%s was not started, because it might not finish before the function''s timeout', label));
-    ELSIF unreached > 0 AND NOT is_independent AND stored.reached_by IS DISTINCT FROM run THEN
-        RETURN json_build_object('state', 'behind');
+    ELSIF unreached > 0 AND stored.reached_by IS DISTINCT FROM run THEN
+        IF NOT is_independent THEN
+            RETURN json_build_object('state', 'behind');
+        -- The handler may have enabled the option because of this message's error, and its new call may replace the skipped one.
+        ELSIF EXISTS (
+            SELECT FROM lambda_inbox.unreached_calls($1, $9, $10, run) AS u, LATERAL (
+                SELECT FROM lambda_inbox.inbox_call AS c
+                WHERE (c.id, c.name) = (u.call_id, u.name) AND (c.consumer = $1 AND c.block_reason = 'skipped') IS TRUE LIMIT 1) AS c
+        ) THEN
+            RETURN json_build_object('state', 'retry', 'reason',
+                label || ' was not made, because its message has skipped a call: see `inboxctl calls`');
+        END IF;
     END IF;
     INSERT INTO lambda_inbox.inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope, request_hash, message_source, message_id,
         reached_by, may_skip)

@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         37,
-        "80c13f4aae61b445cdef313e12a182b935ec2566901efb892eb50724032e5b7f",
+        "c2f25f9057629a36e0c1dbcc6117c0508d41340336a360c3e51a1de604c7aab9",
     ),
 ];
 
