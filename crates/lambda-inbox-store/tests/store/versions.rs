@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         37,
-        "c2f25f9057629a36e0c1dbcc6117c0508d41340336a360c3e51a1de604c7aab9",
+        "a67a0b12dddf357cf5ebe4321cac1337742225e3bd0a08a3f81e07ce521685e1",
     ),
 ];
 

@@ -2739,7 +2739,8 @@ END $_______________________________________________________________$;
 -- Records what an operator has found out about an attempt. If the service has acted, pass true, the result and its kind ('text' or
 -- 'json'), and `once` returns that result from now on. If it has not, pass only false, and the next delivery makes the call.
 CREATE OR REPLACE FUNCTION "lambda_inbox".resolve_call(attempt uuid, is_done boolean, result text DEFAULT '', kind text DEFAULT NULL) RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off AS $_______________________________________________________________$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET enable_seqscan = off
+SET plan_cache_mode = force_custom_plan AS $_______________________________________________________________$
 #variable_conflict use_column
 DECLARE
     stored record;
