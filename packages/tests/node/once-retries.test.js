@@ -4,6 +4,7 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { NotDone } = require('lambda-inbox');
 const { deliver, sqsEvent } = require('lambda-inbox/testing');
 const { cards, stored } = require('./calls');
@@ -56,15 +57,16 @@ test('at each isolation level, a retry needs all of its calls', async () => {
   }
 });
 
-test('a new call waits for concurrent work to reach the earlier one', async () => {
+test('a new call waits for slow concurrent work to reach the earlier one', async () => {
   await attempt((refund) => refund('a').then(refuse));
   const late = async (refund) => {
     // The header shows that the new call has been held back.
     while (!(await rowsOf("SELECT FROM lambda_inbox.inbox_call WHERE (name, result) = ('', '1')")).length);
+    await sleep(1200);
     assert.deepEqual(cards.charged, ['a']);
     await refund('a');
   };
-  const { outcome } = await attempt((refund) => Promise.all([refund('b'), late(refund)]), { receives: 20 });
+  const { outcome } = await attempt((refund) => Promise.all([refund('b'), late(refund)]), { receives: 4 });
   assert.deepEqual([outcome, cards.charged], ['processed', ['a', 'b']]);
 });
 

@@ -102,7 +102,7 @@ class Concurrent(Calling):
         self.assertEqual(len(self.charges), len(self.stored()) - 1)
 
     # With this limit, the test does not depend on how fast the handler cleans up.
-    @mock.patch("lambda_inbox._core.postgres.once.CLEANUP_SECONDS", 60)
+    @mock.patch("lambda_inbox._core.postgres.call_order.CLEANUP_SECONDS", 60)
     def test_the_siblings_in_a_gather_start_no_call_while_the_handler_cleans_up(self):
         async def work(context):
             async def pay(id):
@@ -118,7 +118,7 @@ class Concurrent(Calling):
         self.assert_ends(self.send(self.function("async connect", work)), "failed", "did not act")
         self.assertEqual((self.charges, self.stored()), ([], {}))
 
-    @mock.patch("lambda_inbox._core.postgres.once.CLEANUP_SECONDS", 60)
+    @mock.patch("lambda_inbox._core.postgres.call_order.CLEANUP_SECONDS", 60)
     def test_the_task_that_caught_the_failure_can_call_again_at_once(self):
         async def work(context):
             with suppress(RuntimeError):

@@ -70,19 +70,20 @@ class Retries(Calling):
         self.attempt("connect", [{"id": "a", "call": raising(NotDone())}])
         self.assert_ends(self.attempt("connect", [{"id": "b"}]), "processed")
 
-    def test_a_new_call_waits_for_a_concurrent_task_to_reach_the_earlier_one(self):
+    def test_a_new_call_waits_for_a_slow_concurrent_task_to_reach_the_earlier_one(self):
         async def steps(refund, context):
             async def late():
                 # The header shows that the new call has been held back.
                 while not self.sql("SELECT FROM lambda_inbox.inbox_call WHERE (name, result) = ('', '1')").rowcount:
                     await asyncio.sleep(0)
+                await asyncio.sleep(1.2)
                 self.assertEqual(self.charges, ["a"])
                 await refund("a")
 
             await asyncio.gather(refund("b"), late())
 
         self.attempt("connect", [{"id": "a"}], fails=True)
-        self.assert_ends(self.attempt("async connect", steps, receives=20), "processed")
+        self.assert_ends(self.attempt("async connect", steps, receives=4), "processed")
         self.assertEqual(self.charges, ["a", "b"])
 
     def test_independent_calls_may_be_skipped_or_reordered_and_outlive_a_refusal(self):

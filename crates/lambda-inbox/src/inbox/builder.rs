@@ -241,7 +241,9 @@ impl InboxBuilder {
     /// ```
     ///
     /// If the handler returns a serialization failure, or the COMMIT has one, the message is retried
-    /// up to three times and then left for redelivery.
+    /// up to three times and then left for redelivery. At `SERIALIZABLE`, the search for a message's
+    /// earlier calls of [`once`](crate::once()) can cause such failures too, mostly while the
+    /// database has only a few thousand calls.
     pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
         self.isolation.level = Some(level);
         self

@@ -103,7 +103,9 @@ use std::time::Duration;
 /// inside one call.
 ///
 /// A retry must reach every call that its message has made, before it starts a new call or commits.
-/// Otherwise the message fails until an operator accepts the earlier call.
+/// Otherwise the message fails until an operator accepts the earlier call. A new call first waits
+/// for concurrent work to reach the earlier ones: for longer on each receive, but for at most half
+/// of the handler's time, and for at most 30 seconds in which no call is running.
 /// [`independent`](Once::independent) relaxes both rules.
 ///
 /// # Concurrent calls

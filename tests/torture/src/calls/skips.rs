@@ -32,8 +32,8 @@ pub(super) fn judge(books: &Books, entries: &HashMap<i64, Value>, findings: &mut
         let received = entries.get(number).and_then(|answers| answers.get(name));
         if made.len() > 1 || is_replaced {
             findings.add(Rule::Repeats, example("was repeated or replaced"));
-        } else if received.map_or(accepted_at.is_none(), |it| {
-            *it != decode(name, &made[0].answer)
+        } else if received.map_or(accepted_at.is_none(), |answer| {
+            *answer != decode(name, &made[0].answer)
         }) {
             findings.add(Rule::LostCall, example("is not in its entry"));
         }

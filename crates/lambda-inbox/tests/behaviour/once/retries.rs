@@ -10,6 +10,7 @@ use lambda_inbox::{
     CallError, HandlerError, IsolationLevel, Message, Once, Outcome, handler_fn, once,
 };
 use lambda_inbox_testkit::event::{Record, event};
+use std::time::Duration;
 
 const SKIPPED: &str = r#"has not reached the earlier call "refund""#;
 
@@ -111,6 +112,31 @@ async fn a_new_call_waits_for_a_concurrent_one_to_reach_the_earlier_call() {
         new.and(earlier)
     };
     assert_eq!(attempt(&world, work).await.0, Processed);
+    assert_eq!(world.calls().await, "a=re_a b=re_b");
+}
+
+#[tokio::test]
+async fn after_a_few_receives_a_new_call_waits_for_slow_concurrent_work() {
+    let world = World::new().await;
+    attempt(&world, async |tx: &PgConnection| {
+        then_fail(tx, &["a"]).await
+    })
+    .await;
+    let handler = handler_fn(async |_: &Message<String>, tx| {
+        let tx = &*tx;
+        let slow = async {
+            tokio::time::sleep(Duration::from_millis(1200)).await;
+            in_turn(tx, &["a"]).await
+        };
+        let (new, earlier) = join(in_turn(tx, &["b"]), slow).await;
+        new.and(earlier)
+    });
+    let inbox = world.inbox().key(JsonPointer::new("/id"));
+    let service = inbox.build().unwrap().text_handler(handler);
+    let record = Record::new(r#"{"id": "r-1"}"#).receive_count(4);
+    let delivery = world.deliver(&service, MINUTE, event([record]));
+    delivery.await.unwrap();
+    assert_eq!(world.only_report().0, Processed);
     assert_eq!(world.calls().await, "a=re_a b=re_b");
 }
 
