@@ -95,6 +95,7 @@ fn the_fix_for_an_overtaken_fifo_group_holds_it_for_four_days_and_leaves_no_find
             stack(timeout, hidden, receives).replace("{ Message", "{ FifoQueue: true, Message");
         let text = before(&text, "Visibility", "FifoQueue: true");
         let text = before(&text, "Visibility", "MessageRetentionPeriod: 1209600");
+        let text = before(&text, PARTIAL, "BatchSize: 1");
         let declared = "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true";
         check(&before(
             &text,

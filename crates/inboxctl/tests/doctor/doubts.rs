@@ -66,7 +66,7 @@ fn one_template_is_judged_by_what_is_known() {
         (post("SEND => Code: { ZipFile: 'def h(e, c): pass' }; [ReportBatchItemFailures] => []; FEED => BatchSize: 1"), "warning partial-responses-off", "only if the function throws"),
         (post("!Ref Time => 700; FEED => MaximumBatchingWindowInSeconds: !Ref Tier"), SHORT, "0 s or more"),
         (post("!Ref Time => 700.0"), SHORT, ALL_KNOWN),
-        (post("SEND => Environment: { Variables: { LAMBDA_INBOX_DB_HOST: !Ref Tier, LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true } }"), "", "LAMBDA_INBOX_DB_HOST is a proxy"),
+        (post("SEND => Environment: { Variables: { LAMBDA_INBOX_DB_HOST: !Ref Tier, LAMBDA_INBOX_DB_SECRET_ARN: !Ref Tier, LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: true } }"), "", "LAMBDA_INBOX_DB_HOST is a proxy"),
         (post("") + "  Db: { Type: AWS::RDS::DBInstance, Properties: { Engine: postgres, EngineVersion: !Ref Tier } }", "", "EngineVersion of Db: not known"),
         (post("") + "  Db: { Type: AWS::RDS::DBInstance, Properties: { Engine: mysql, EngineVersion: !Ref Tier } }", "", ALL_KNOWN),
         (post("") + "  Bell: { Type: AWS::CloudWatch::Alarm, Properties: { Namespace: AWS/SQS, MetricName: !Ref Tier } }", "", "the metric of Bell: not known"),

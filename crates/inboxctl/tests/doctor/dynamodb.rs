@@ -87,6 +87,7 @@ fn each_fault_of_a_template_is_found_alone() {
             &[
                 "warning fifo-group-overtaken",
                 "warning keys-expire-too-early",
+                "note fifo-batch-above-one",
             ],
         ),
         ("Events:", stream, &["error dynamodb-reads-only-sqs"]),

@@ -109,6 +109,7 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         ],
         &[
             FIFO,
+            (BATCH, "BatchSize: 1"),
             (
                 "MessageRetentionPeriod: 345600",
                 "MessageRetentionPeriod: 1209600",
@@ -133,6 +134,7 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
     (
         &[
             "warning fifo-group-overtaken",
+            "note fifo-batch-above-one",
             "note equal-bodies-are-one-message",
         ],
         &[
@@ -186,7 +188,7 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         &["warning pooler-not-declared"],
         &[(
             VARIABLES,
-            "{ LAMBDA_INBOX_DB_HOST: orders.proxy-abc.eu-central-1.rds.amazonaws.com }",
+            "{ LAMBDA_INBOX_DB_HOST: orders.proxy-abc.eu-central-1.rds.amazonaws.com, LAMBDA_INBOX_DB_SECRET_ARN: orders }",
         )],
     ),
     (

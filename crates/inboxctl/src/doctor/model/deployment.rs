@@ -25,6 +25,8 @@ pub(crate) struct Deployment {
     pub(crate) unknown_events: Vec<UnknownEvent>,
     /// Every function that is known or assumed to exist, including those without a mapping.
     pub(crate) functions: Vec<Function>,
+    /// The prune function of each `inbox.yaml` that this stack nests.
+    pub(crate) nested_prunes: Vec<Function>,
     /// Every queue in a template or plan, including those that no function reads.
     pub(crate) queues: Vec<Queue>,
     pub(crate) alarms: Vec<Alarm>,

@@ -1,5 +1,6 @@
 //! The model of a deployment, which `input/` builds and `rules/` checks.
 
+pub(super) mod application;
 pub(super) mod cache;
 pub(super) mod declaration;
 pub(super) mod deployment;

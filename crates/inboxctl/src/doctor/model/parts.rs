@@ -1,5 +1,6 @@
 //! The parts of a deployment: event source mappings, functions, queues, alarms and databases.
 
+use super::application::Application;
 use super::cache::Cache;
 use super::declaration::Declaration;
 use super::fix_target::FixTarget;
@@ -80,6 +81,15 @@ pub(crate) struct Function {
     pub(crate) cache: Option<Cache>,
     /// The table that `LAMBDA_INBOX_DYNAMODB_TABLE` refers to, if it was found.
     pub(crate) key_table: Option<KeyTable>,
+    /// The runtime's identifier, or `None` if it is unknown or the function is a container image.
+    pub(crate) runtime: Option<String>,
+    pub(crate) is_in_vpc: Option<bool>,
+    /// The names of the queues and topics in the function's variables. Only read from templates.
+    pub(crate) destinations: Option<Vec<String>>,
+    /// The consumer's name according to its `alarms.yaml`, or `Unset` if it has no such application.
+    pub(crate) name_in_alarms: Setting<String>,
+    /// The nested application that declares the function.
+    pub(crate) application: Option<Application>,
 }
 
 impl Function {
@@ -222,13 +232,15 @@ pub(crate) struct Alarm {
     pub(crate) is_muted: bool,
 }
 
-/// A function's environment variables that start with `LAMBDA_INBOX_`. All others are discarded,
-/// because they may contain passwords.
+/// A function's environment variables that start with `LAMBDA_INBOX_`. Of all others, only the
+/// names are kept, because their values may contain passwords.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment {
     /// Whether `variables` is complete, so that a missing variable is known to be unset.
     is_known: bool,
     variables: BTreeMap<String, Option<String>>,
+    /// The names of all variables that may be set, each with whether it certainly has a value.
+    pub(crate) names: BTreeMap<String, bool>,
 }
 
 impl Environment {
@@ -249,14 +261,36 @@ impl Environment {
                 (_, value) => Some((name, value)),
             }
         };
+        let variables = Vec::from_iter(variables);
+        let names = variables.iter().map(|(name, value)| {
+            let has_value = value.as_ref().is_some_and(|value| !value.trim().is_empty());
+            (name.clone(), has_value)
+        });
         Self {
             is_known: true,
+            names: names.collect(),
             variables: variables
                 .into_iter()
                 .filter(is_inbox_variable)
                 .filter_map(normalize)
                 .collect(),
         }
+    }
+
+    /// Returns whether a variable has a value, if that is known. An empty variable counts as
+    /// unknown, because it is usually a parameter's default that the deployment overrides.
+    pub(crate) fn is_set(&self, name: &str) -> Option<bool> {
+        match self.names.get(name) {
+            Some(has_value) => has_value.then_some(true),
+            None => self.is_known.then_some(false),
+        }
+    }
+
+    /// Returns whether any variable is not one of the inbox's `LAMBDA_INBOX_` settings.
+    pub(crate) fn has_other_variables(&self) -> bool {
+        self.names
+            .keys()
+            .any(|name| !name.starts_with("LAMBDA_INBOX_"))
     }
 
     /// Returns whether `LAMBDA_INBOX_REDIS_URL` is set.

@@ -56,6 +56,23 @@ pub(super) fn invalid_batch(mapping: &Mapping) -> Option<Finding> {
     ))
 }
 
+/// Reports a batch size above 1 for an inbox on a FIFO queue.
+pub(super) fn large_fifo_batch(mapping: &Mapping) -> Option<Finding> {
+    let size = mapping.batch_size.filter(|size| *size > 1)?;
+    let applies = mapping.queue.is_fifo? && mapping.function.has_inbox();
+    (applies && invalid_batch(mapping).is_none()).then(|| Finding {
+        severity: Severity::Note,
+        code: "fifo-batch-above-one",
+        subject: mapping.subject(),
+        location: mapping.declaration.locate("BatchSize"),
+        seen: format!("The batch size is {size} on a FIFO queue."),
+        why: "The later messages of a failing message's group use up their receives in the same \
+              batch, and follow it to the DLQ."
+            .to_owned(),
+        fix: mapping.fix_target.snippet(&BATCH_SIZE, 1),
+    })
+}
+
 /// Reports a maximum concurrency or number of pollers that Lambda rejects.
 pub(super) fn invalid_concurrency(mapping: &Mapping) -> Option<Finding> {
     let reject = |property, seen, fix| {

@@ -1,6 +1,7 @@
 //! Renders fixes that users can paste: an AWS CLI command for a deployed resource, or otherwise
 //! configuration lines for the tool that they deploy with.
 
+use crate::doctor::model::application::Application;
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::{Function, Mapping};
 use crate::doctor::model::setting::Setting;
@@ -244,10 +245,27 @@ impl Mapping {
     }
 }
 
+impl Application {
+    /// Returns a snippet that sets one of the application's parameters.
+    pub(crate) fn parameter_snippet(&self, name: &str, value: &str) -> String {
+        self.fix_target
+            .wrap_in_resource(&format!("Parameters:\n  {name}: \"{value}\""))
+    }
+}
+
 impl Function {
+    /// Returns the nested application and its parameter, if that is what sets this variable.
+    pub(crate) fn parameter_of(&self, variable: &str) -> Option<(&Application, &str)> {
+        let application = self.application.as_ref()?;
+        Some((application, application.parameters.get(variable)?))
+    }
+
     /// Returns a snippet that sets an environment variable. For a deployed function it returns an
     /// instruction instead, because the AWS CLI command would replace all variables.
     pub(crate) fn variable_snippet(&self, name: &str, value: &str) -> String {
+        if let Some((application, parameter)) = self.parameter_of(name) {
+            return application.parameter_snippet(parameter, value);
+        }
         let text = match &self.fix_target {
             FixTarget::Template(_) => format!("{name}: \"{value}\""),
             FixTarget::Cdk(_) => format!("{name}: '{value}'"),

@@ -230,7 +230,7 @@ type SourceFinding = (String, Finding);
 
 /// Returns the deployment's prune functions, excluding any function that has an event source
 /// mapping and is therefore a consumer.
-fn prunes_of(deployment: &Deployment) -> impl Iterator<Item = &Function> {
+pub(super) fn prunes_of(deployment: &Deployment) -> impl Iterator<Item = &Function> {
     let readers = || deployment.readers().map(|reader| &reader.name);
     let functions = deployment.functions.iter();
     functions.filter(move |function| {
@@ -370,12 +370,20 @@ fn pruned_too_early(
 ) -> Finding {
     let setting = shortfall.setting();
     let (name, value) = setting.split_once('=').unwrap_or((&setting, ""));
+    let location = match prune.parameter_of(name) {
+        Some((application, parameter)) => application
+            .declaration
+            .locate(&format!("Parameters/{parameter}")),
+        None => prune
+            .declaration
+            .locate(&format!("Environment/Variables/{name}")),
+    };
     Finding {
         // This is only a note if the user has overridden the check with `LAMBDA_INBOX_PRUNE_FORCE`.
         severity: if is_forced { Severity::Note } else { Severity::Error },
         code: "keys-pruned-too-early",
         subject: prune.name.clone(),
-        location: prune.declaration.locate(&format!("Environment/Variables/{name}")),
+        location,
         seen: format!(
             "Keys are kept for {}. Messages of {queue} can be redelivered for {}.",
             show(shortfall.kept),

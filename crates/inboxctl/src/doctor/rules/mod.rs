@@ -11,6 +11,7 @@ mod dead_letters;
 pub(crate) mod dynamodb;
 mod fix;
 mod keys;
+mod login;
 pub(crate) mod notifications;
 mod partial_responses;
 mod readers;
@@ -19,6 +20,7 @@ pub(crate) mod redis;
 mod retries;
 mod stream_keys;
 mod streams;
+mod support;
 mod topics;
 
 pub(crate) use alarms::{may_never_fire, watched_function};
@@ -68,6 +70,7 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
             mapping_disabled,
             filter_deletes_messages,
             batches::invalid_batch,
+            batches::large_fifo_batch,
             batches::invalid_concurrency,
             receives::short_visibility_timeout,
             receives::too_few_receives,
@@ -113,6 +116,8 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
             .not_checked
             .extend(deployment.sqs_mappings.iter().flat_map(unknown_variables));
         findings.extend(connectivity::check_versions(deployment));
+        findings.extend(support::check(deployment, deployments));
+        login::check(deployment, &mut report);
         dynamodb::check_tables(deployment, &mut report);
         keys::check_prunes(deployment, deployments, &mut report);
     }

@@ -147,8 +147,11 @@ impl AccountReader {
         let log_level = configuration
             .logging_config()
             .and_then(|logging| logging.application_log_level());
+        let vpc = configuration.vpc_config();
         Ok(Function {
             name: plain_name,
+            runtime: configuration.runtime().map(ToString::to_string),
+            is_in_vpc: Some(vpc.is_some_and(|vpc| !vpc.subnet_ids().is_empty())),
             log_level: log_level.map(ToString::to_string),
             timeout: configuration
                 .timeout

@@ -7,7 +7,7 @@
 use super::budget::{VALUE_BYTES, size_of_value};
 use super::stacks::Template;
 use super::unknown::{
-    TAG_DELIMITER, distinct_placeholder, find_unknown_origin, is_opaque, placeholder,
+    TAG_DELIMITER, conditional, distinct_placeholder, find_unknown_origin, is_opaque, placeholder,
 };
 use crate::doctor::file::yaml::from_yaml_1_1;
 use crate::doctor::file::{entries, flag, items, text};
@@ -115,7 +115,7 @@ impl<'a> Template<'a> {
             "Ref" if text == "AWS::NoValue" => None,
             "Fn::If" => match self.condition(argument[0].as_str().unwrap_or_default()) {
                 Value::Bool(holds) => self.evaluate(argument.get(if holds { 1 } else { 2 })?),
-                cause => Some(unknown_result(&cause, argument)),
+                cause => Some(conditional(&unknown_result(&cause, argument))),
             },
             "Fn::And" => Some(self.evaluate_and_or(argument, true)),
             "Fn::Or" => Some(self.evaluate_and_or(argument, false)),

@@ -1,5 +1,6 @@
 //! Reads SAM and CloudFormation templates, including those that CDK synthesizes.
 
+mod applications;
 mod budget;
 mod caches;
 mod guesses;
@@ -99,6 +100,7 @@ fn deployment(silent: Template<'_>) -> Deployment {
         // report those that they need, such as a topic's policy or a prune function's retention.
         alarm_topics: silent.alarm_topics(),
         functions: silent.functions(),
+        nested_prunes: silent.nested_prunes(),
         queues: silent.queues(),
         not_checked: notes.not_checked.take(),
         assumed: notes.assumed.take(),

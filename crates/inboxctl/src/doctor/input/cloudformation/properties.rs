@@ -3,12 +3,13 @@
 use super::intrinsics::as_intrinsic;
 use super::loops::{LOOP_PREFIX, SOURCE_LOOP_FIELD};
 use super::stacks::Template;
-use super::unknown::{find_unknown_origin, for_display, placeholder};
+use super::unknown::{find_unknown_origin, for_display, is_conditional, placeholder};
 use crate::doctor::file::{entries, flag, number, text};
 use crate::doctor::model::declaration::Declaration;
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::Environment;
 use crate::doctor::model::setting::Setting;
+use lambda_inbox_connect::table;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -209,7 +210,20 @@ impl Properties<'_> {
         let known_text = |value| {
             Some(for_display(&text(value)?)).filter(|_| find_unknown_origin(value).is_none())
         };
-        Environment::new(entries(&variables).map(|(name, value)| (name.clone(), known_text(value))))
+        let values = entries(&variables).map(|(name, value)| (name.clone(), known_text(value)));
+        let mut environment = Environment::new(values);
+        let declared = self.values["Environment"].to_string();
+        for name in table::all().map(|setting| setting.name) {
+            // Other parameters may select a branch of `Fn::If` that sets the variable, and a macro
+            // may add it.
+            if declared.contains(&format!("\"{name}\":")) || declared.contains("Fn::Transform") {
+                let value = &variables[name];
+                let has_value = text(value).is_some_and(|value| !value.trim().is_empty());
+                let is_certain = has_value && !is_conditional(value);
+                environment.names.insert(name.to_owned(), is_certain);
+            }
+        }
+        environment
     }
 }
 

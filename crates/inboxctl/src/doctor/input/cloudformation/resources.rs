@@ -217,6 +217,11 @@ impl<'a> Template<'a> {
                 .then(|| contains_any(PARTIAL_RESPONSE_MARKERS)),
             cache: properties.cache(),
             key_table: properties.key_table(),
+            runtime: known_text(&properties.read_silently(&["Runtime"])),
+            is_in_vpc: properties.is_in_vpc(),
+            destinations: properties.destinations(),
+            name_in_alarms: properties.name_in_alarms(),
+            application: properties.application(),
             fix_target: properties.fix_target,
             declaration: properties.declaration,
         }

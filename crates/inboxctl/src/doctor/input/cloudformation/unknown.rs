@@ -12,6 +12,19 @@ const CLOSE: char = '⟩';
 /// tag.
 pub(super) const TAG_DELIMITER: char = '⦙';
 
+/// The hidden tag of an `Fn::If` whose condition is unknown.
+const CONDITIONAL_TAG: &str = "⦙if⦙";
+
+/// Marks a placeholder as the result of an `Fn::If`, which may also be empty or `AWS::NoValue`.
+pub(super) fn conditional(placeholder: &Value) -> Value {
+    (placeholder.as_str().unwrap_or_default().to_owned() + CONDITIONAL_TAG).into()
+}
+
+/// Returns whether any part of the value depends on an unknown condition.
+pub(super) fn is_conditional(value: &Value) -> bool {
+    value.to_string().contains(CONDITIONAL_TAG)
+}
+
 /// Returns a placeholder that is tagged with a hash of `context`. The tag distinguishes unknown
 /// values with the same `origin`. For example, if `context` is the stack index, parameters with the
 /// same name in two stacks get different placeholders.

@@ -237,6 +237,7 @@ fn function(resource: Resource<'_>) -> Function {
         name: resource.display_name(),
         timeout: resource.seconds("timeout", TIMEOUT_DEFAULT),
         reserved_concurrency,
+        runtime: text(&resource.values["runtime"]).filter(|runtime| !runtime.is_empty()),
         log_level: text(&resource.values["logging_config"][0]["application_log_level"]),
         cache: environment
             .has_redis_url()
