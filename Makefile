@@ -91,7 +91,7 @@ test-deploy: ## Deploy to MiniStack with SAM, CDK and Terraform (ARGS="-k python
 test-checkov: ## Scan every kind of generated project with checkov
 	@python3 -B tests/template/test_checkov.py
 
-test-examples: ## Run the commands in the examples' READMEs against the last commit (ONLY=fifo)
+test-examples: ## Run the commands in the examples' READMEs against the last commit (ONLY=bulk)
 	@python3 -B -m unittest discover --start-directory tests/readmes
 
 test-install: ## Test the quickstart and the install commands against the last commit

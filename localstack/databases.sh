@@ -15,4 +15,3 @@ database payments payments \
     "INSERT INTO account VALUES ('till', 1000000); INSERT INTO account SELECT 'shop-' || n, 0 FROM generate_series(0, 9) n"
 database invoic edi-invoic ""
 database stock bulk "INSERT INTO stock VALUES ('bolt', 1000), ('nut', 1000)"
-database commands fifo ""

@@ -13,12 +13,11 @@ import platform
 
 import boto3
 
-# Name, binary, database, whether the queue is a FIFO queue, messages in a batch.
+# Name, binary, database, messages in a batch.
 EXAMPLES = [
-    ("payments", "payments", "payments", False, 10),
-    ("invoic", "edi-invoic", "invoic", False, 10),
-    ("stock", "stock-bulk", "stock", False, 100),
-    ("commands", "fifo", "commands", True, 10),
+    ("payments", "payments", "payments", 10),
+    ("invoic", "edi-invoic", "invoic", 10),
+    ("stock", "stock-bulk", "stock", 100),
 ]
 TIMEOUT = 10
 MAX_RECEIVE_COUNT = 5
@@ -31,18 +30,13 @@ lambdas = session.client("lambda", endpoint_url=endpoint)
 functions = pathlib.Path(os.environ["LAMBDA_INBOX_FUNCTIONS"])
 
 
-def queue(name: str, fifo: bool) -> tuple[str, str]:
+def queue(name: str) -> tuple[str, str]:
     """Returns its URL and ARN."""
-    suffix = ".fifo" if fifo else ""
-    kind = {"FifoQueue": "true"} if fifo else {}
-    dead = sqs.create_queue(
-        QueueName=f"{name}-dead{suffix}", Attributes={**kind, "MessageRetentionPeriod": "1209600"}
-    )
+    dead = sqs.create_queue(QueueName=f"{name}-dead", Attributes={"MessageRetentionPeriod": "1209600"})
     policy = {"deadLetterTargetArn": arn(dead["QueueUrl"]), "maxReceiveCount": MAX_RECEIVE_COUNT}
     made = sqs.create_queue(
-        QueueName=f"{name}{suffix}",
+        QueueName=name,
         Attributes={
-            **kind,
             "VisibilityTimeout": str(6 * TIMEOUT),
             "RedrivePolicy": json.dumps(policy),
         },
@@ -78,8 +72,8 @@ def invoke(name: str) -> dict:
     return value
 
 
-def deploy(name: str, binary: str, database: str, fifo: bool, batch: int):
-    url, queue_arn = queue(name, fifo)
+def deploy(name: str, binary: str, database: str, batch: int):
+    url, queue_arn = queue(name)
     # Tables first: the mapping would deliver at once.
     function(f"{name}-migrate", "lambda-inbox-migrate", database)
     invoke(f"{name}-migrate")

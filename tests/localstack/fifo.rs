@@ -11,7 +11,7 @@ use std::time::Duration;
 #[tokio::test]
 async fn a_failed_command_holds_up_its_group_alone_and_order_is_kept() {
     let emulator = Emulator::from_env();
-    let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;
+    let (database, mut connection) = database(include_str!("../fixtures/fifo/schema.sql")).await;
     let settings = QueueSettings {
         max_receive_count: 50,
         fifo: true,
@@ -95,7 +95,7 @@ async fn only_a_poison_message_that_is_retried_sooner_reaches_the_dead_letter_qu
 #[tokio::test]
 async fn dead_letters_go_back_in_the_order_of_their_groups() {
     let emulator = Emulator::from_env();
-    let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;
+    let (database, mut connection) = database(include_str!("../fixtures/fifo/schema.sql")).await;
     let settings = QueueSettings {
         fifo: true,
         ..QueueSettings::default()

@@ -202,7 +202,7 @@ async fn without_a_database_messages_stay_in_the_queue_and_keep_their_receives()
 #[tokio::test]
 async fn two_programs_on_a_fifo_queue_keep_the_order_of_each_group_though_one_is_killed() {
     let emulator = Emulator::from_env();
-    let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;
+    let (database, mut connection) = database(include_str!("../fixtures/fifo/schema.sql")).await;
     let settings = QueueSettings {
         fifo: true,
         ..settings(Duration::from_secs(30))

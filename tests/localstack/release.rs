@@ -27,7 +27,7 @@ async fn max_receive_count(emulator: &Emulator, queue: &Queue) -> Value {
 #[tokio::test]
 async fn a_fixed_cause_needs_no_command_and_only_the_released_group_is_overtaken() {
     let emulator = Emulator::from_env();
-    let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;
+    let (database, mut connection) = database(include_str!("../fixtures/fifo/schema.sql")).await;
     let url = database.url();
     let run = async |line: &str| {
         let arguments = Vec::from_iter(line.split(' ').chain(["--consumer", "account-commands"]));

@@ -172,7 +172,7 @@ async fn the_deployed_stacks_prune_can_keep_keys_for_14_days() {
 #[tokio::test]
 async fn the_alarms_see_a_consumer_of_another_name() {
     let emulator = Emulator::from_env();
-    let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;
+    let (database, mut connection) = database(include_str!("../fixtures/fifo/schema.sql")).await;
     sqlx::query("INSERT INTO account (id, balance, last_number, closed, on_hold) VALUES ('held', 0, 1, false, true)")
         .execute(&mut connection)
         .await

@@ -26,7 +26,7 @@ class Copy(unittest.TestCase):
     def setUp(self):
         self.root = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.root)
-        for name in subprocess.check_output(["git", "ls-files", ":!*.rs", ":!tests"], cwd=ROOT, text=True).splitlines():
+        for name in subprocess.check_output(["git", "ls-files", ":!tests", ":!crates/*.rs"], cwd=ROOT, text=True).splitlines():
             if (ROOT / name).is_file():
                 (self.root / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(ROOT / name, self.root / name)
@@ -76,6 +76,7 @@ class Copy(unittest.TestCase):
             ("sam-alarms", "crates/inboxctl/init/sam/alarms.yaml.in"),
             ("bundle-init", "packages/python/lambda_inbox/_cli/init/templates.json"),
             ("sample-template", "deploy/generated-project.yaml"),
+            ("sample-template", "examples/billing/localstack.sh"),
         ]:
             self.replace(name, "e", "a")
             self.fails(f"{script} --check", f"{name} .*make generate")

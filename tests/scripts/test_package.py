@@ -76,7 +76,7 @@ class Package(unittest.TestCase):
         return self.folder / "target" / "functions" / HOST
 
     def test_each_function_is_a_zip_with_an_executable_bootstrap(self):
-        for arguments, count in (["--examples"], 10), ([], 5):
+        for arguments, count in (["--examples"], 9), ([], 5):
             result = self.package(elf(HOST), "--arch", HOST, *arguments)
             self.assertEqual(result.returncode, 0, result.stderr)
             zips = sorted(self.packed().glob("*.zip"))

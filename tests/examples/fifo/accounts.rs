@@ -1,8 +1,8 @@
-//! The example's tables, and what they show.
+//! The fixture's tables, and what they show.
 
 use lambda_inbox_tests::World;
 
-pub(crate) const SCHEMA: &str = include_str!("../../../examples/fifo/schema.sql");
+pub(crate) const SCHEMA: &str = include_str!("../../fixtures/fifo/schema.sql");
 
 /// For the next case.
 pub(crate) async fn clear(world: &mut World) {
