@@ -8,7 +8,7 @@ from project import ROOT, Project
 sys.path.append(str(ROOT / "tests/manual"))
 
 from marked import marked
-from tutorial import Commands, Edit
+from tutorial import Commands
 
 # MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
 # ignores AWS_ENDPOINT_URL.
@@ -42,25 +42,16 @@ class Reader:
         self._state = project.folder.with_suffix(".shell")
         self._state.touch()
 
-    def follow(self, step: Commands | Edit):
+    def follow(self, step: Commands):
         text = step.text
         for said, typed in self.changes.items():
             text = text.replace(said, typed)
-        if isinstance(step, Commands):
-            printed = self.type(text)
-            assert step.output in printed, f"`{text}` has not printed `{step.output}`, but:\n{printed}"
-        else:
-            self._write(step, text)
+        printed = self.type(text)
+        assert step.output in printed, f"`{text}` has not printed `{step.output}`, but:\n{printed}"
 
     def type(self, commands: str) -> str:
         state = shlex.quote(str(self._state))
         return self.project.run(f". {state}; set -a\n{commands}\n{{ export -p; declare -f; }} >{state}")
-
-    def _write(self, edit: Edit, text: str):
-        file = self.project.folder / edit.file
-        assert edit.mode == "x" or file.exists(), f"the project has no {edit.file}"
-        with file.open(edit.mode) as opened:
-            opened.write(text)
 
 
 class Engineer:

@@ -48,8 +48,8 @@ class Roads(Case):
 
     def reaches_a_deployed_function(self, reader: Reader):
         project = reader.project
-        *write_and_test, build = steps_of(PAGE, project.language, "[1-5]")
-        for step in write_and_test:
+        *create_and_test, build = steps_of(PAGE, project.language, "[1-5]")
+        for step in create_and_test:
             reader.follow(step)
         project.fit_to_the_emulator()
         reader.follow(build)
@@ -67,7 +67,7 @@ class Roads(Case):
         self.wait_for(consumer_of(queue), "The deletion of both messages", lambda: is_empty(queue))
         reader.follow(search_the_log)
 
-        self.assertEqual(project.database.query("TABLE balance"), [("ann", 30)])
+        self.assertEqual(project.database.query("SELECT account, amount FROM payment"), [("ann", 30)])
         self.assert_books_once_and_prunes(project, queue, outputs["PruneFunctionName"])
         self.assert_the_doctor_finds_nothing(project, outputs["ConsumerFunctionName"], outputs["PruneFunctionName"])
         self.assert_is_verified(project, outputs["VerifyCommand"])

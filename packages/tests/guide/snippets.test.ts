@@ -14,9 +14,8 @@ import { afterAll, beforeEach, expect, test } from 'vitest';
 import { z } from 'zod';
 
 const database = await createDatabase();
-const charge = await import('./charge.js');
+const { pool } = await import('./app.js');
 const ownTransaction = await import('./own-transaction.js');
-const { pool } = charge;
 const db = drizzle(pool);
 const INVOICES_QUEUE = 'arn:aws:sqs:us-east-1:123456789012:invoices';
 
@@ -37,7 +36,8 @@ async function outcomes(handler: LambdaFunction, ...events: object[]) {
 const idle = (inbox: Inbox<unknown>) => inbox.handler(() => {});
 const balance = async () => (await database.query('SELECT balance FROM account'))[0]?.balance;
 
-test.each([charge, ownTransaction])('a payment is charged once, and fails without its account', async ({ handler }) => {
+test('a payment in its own transaction is charged once, and fails without its account', async () => {
+  const { handler } = ownTransaction;
   const payment = sqsEvent({ account: 7, amount: 10 });
 
   expect(await outcomes(handler, payment, payment, sqsEvent({ account: 8, amount: 10 }))).toEqual(['processed', 'duplicate', 'failed']);

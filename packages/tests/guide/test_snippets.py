@@ -44,11 +44,10 @@ def balance(database):
     return database.query("SELECT balance FROM account")[0]["balance"]
 
 
-@pytest.mark.parametrize("module", ["charge", "own_transaction"])
-def test_a_payment_is_charged_once_and_fails_without_its_account(database, module):
+def test_a_payment_in_its_own_transaction_is_charged_once_and_fails_without_its_account(database):
     payment, stray = (sqs_event({"account": account, "amount": 10}) for account in (7, 8))
 
-    assert outcomes(import_module(module).handler, payment, payment, stray) == ["processed", "duplicate", "failed"]
+    assert outcomes(import_module("own_transaction").handler, payment, payment, stray) == ["processed", "duplicate", "failed"]
     assert balance(database) == 90
 
 

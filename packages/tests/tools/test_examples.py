@@ -42,7 +42,7 @@ class Examples(unittest.TestCase):
         return server.url
 
     def test_the_guides_snippets_in_typescript(self):
-        self.passes("packages/tests/guide", 13, f"{MODULES}/.bin/vitest", "run", "--testTimeout=60000", REDIS_URL=self.redis())
+        self.passes("packages/tests/guide", 14, f"{MODULES}/.bin/vitest", "run", "--testTimeout=60000", REDIS_URL=self.redis())
 
     def test_the_guides_snippets_in_python(self):
-        self.passes("packages/tests/guide", 17, sys.executable, "-m", "pytest", "--disable-plugin-autoload", REDIS_URL=self.redis())
+        self.passes("packages/tests/guide", 18, sys.executable, "-m", "pytest", "--disable-plugin-autoload", REDIS_URL=self.redis())

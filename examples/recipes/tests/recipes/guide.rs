@@ -1,4 +1,4 @@
-//! The guide quotes these handlers and keys.
+//! The handlers and keys that the guide describes.
 
 use lambda_inbox::Outcome::{Duplicate, Failed, Mismatch, Processed};
 use lambda_inbox::envelope::Envelope;
@@ -30,8 +30,7 @@ impl Shop {
         let database = TestDatabase::create().await.unwrap();
         let mut connection = database.connect().await.unwrap();
         migrate(&mut connection, &Schema::default()).await.unwrap();
-        let tables = "CREATE TABLE account AS SELECT 7::bigint AS id, 100::bigint AS balance;
-                      CREATE TABLE product (id bigint, name text);
+        let tables = "CREATE TABLE product (id bigint, name text);
                       CREATE TABLE picking (warehouse bigint, item text)";
         sqlx::raw_sql(tables)
             .execute(&mut connection)
@@ -69,35 +68,6 @@ async fn deliver(service: InboxService, events: &[Value]) {
 
 fn sqs(body: &(impl ToString + ?Sized)) -> Value {
     event([Record::new(body.to_string())])
-}
-
-#[derive(serde::Deserialize)]
-struct Payment {
-    account: i64,
-    amount: i64,
-}
-
-async fn charge(message: &Message<Payment>, tx: &mut PgConnection) -> Result<(), HandlerError> {
-    let charged = sqlx::query("UPDATE account SET balance = balance - $1 WHERE id = $2")
-        .bind(message.body.amount)
-        .bind(message.body.account)
-        .execute(&mut *tx)
-        .await?;
-    if charged.rows_affected() == 0 {
-        return Err("there is no such account".into());
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_payment_is_charged_once_and_fails_without_its_account() -> Result<(), BoxError> {
-    let (shop, builder) = Shop::open().await;
-    let [payment, stray] = [7, 8].map(|account| sqs(&json!({ "account": account, "amount": 10 })));
-    let events = [payment.clone(), payment, stray];
-    let outcomes = shop.outcomes(builder.build()?.handler(charge), &events);
-    assert_eq!(outcomes.await, [Processed, Duplicate, Failed]);
-    assert_eq!(shop.numbers("SELECT balance FROM account").await, [90]);
-    Ok(())
 }
 
 fn picks(inbox: Inbox) -> InboxService {

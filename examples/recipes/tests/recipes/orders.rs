@@ -1,4 +1,4 @@
-//! The tests that `docs/guide/testing.md` shows.
+//! Tests the outbox's sample with a duplicate and a failure, as `docs/guide/testing.md` describes.
 
 include!("../../snippets/orders.rs");
 
