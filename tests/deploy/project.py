@@ -146,8 +146,8 @@ class Project:
         printed = self._run_program(f"init --tool {tool} --source {source} --store {self.store}")
         self.next = [line.strip() for line in printed.splitlines() if line.startswith("  ")][-3:]
 
-    def add(self, consumer: str) -> str:
-        return self._run_program(f"add {consumer}")
+    def add(self, arguments: str) -> str:
+        return self._run_program(f"add {arguments}")
 
     def _run_program(self, arguments: str) -> str:
         """Installs the language's command line, and runs it."""

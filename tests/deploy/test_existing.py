@@ -99,14 +99,16 @@ class Existing(Case):
         for tool in "aws", "sam":
             subprocess.run([ROOT / "scripts/tool", tool, "--version"], check=True, stdout=subprocess.DEVNULL)
             project.add_to_path(TARGET / "tools" / tool / "bin" / tool)
-        printed = project.add("orders")
+        ids = "--function Orders --queue OrdersQueue --timeout 45"
+        options = {"rust": "", "typescript": ids, "python": f"{ids} --publish-to ReceiptsQueue"}[language]
+        printed = project.add(f"orders {options}").replace("YOUR_SQS_EVENT", "Messages").replace("OrdersQueueDeadLetters", "OrdersDlq")
         if operate:
             project.run(f"strip -o inbox/operate/bootstrap '{TARGET}/debug/lambda-inbox-operate'")
         port = project.database.port
         printed += f"""
 Resources:
   Orders: {{ Properties: {{ Environment: {{ Variables: {{ LAMBDA_INBOX_DB_PORT: "{port}" }} }} }} }}
-  LambdaInbox: {{ Properties: {{ Parameters: {{ DatabasePort: "{port}", {operate} }} }} }}
+  LambdaInbox: {{ Properties: {{ Parameters: {{ DatabasePort: "{port}", Architecture: {ARCHITECTURE}, {operate} }} }} }}
 """
         add_lines = [ROOT / "scripts/tool", "sam-python", ROOT / "tests/template/printed_lines.py", template]
         subprocess.run(add_lines, input=printed, text=True, check=True)

@@ -243,7 +243,9 @@ def handler(message, tx):
         requirements = f"git+{ROOT.as_uri()}#subdirectory=packages/python\npsycopg[binary]\n"
         self.write({"template.yaml": existing, "src/app.py": handler, "src/requirements.txt": requirements, "test.sh": test})
         add_lines = f"{ROOT}/scripts/tool sam-python {ROOT}/tests/template/printed_lines.py $PWD/template.yaml"
-        self.shell(f"node {ROOT}/packages/node/cli/main.js add orders --from {ROOT} | {add_lines}")
+        options = f"--function Orders --queue OrdersQueue --timeout 45 --publish-to ReceiptsQueue --from {ROOT}"
+        add = f"PYTHONPATH={ROOT}/packages/python python3 -B -m lambda_inbox add orders {options}"
+        self.shell(f"{add} | sed s/YOUR_SQS_EVENT/Messages/ | {add_lines}")
         build, option = re.search(r"\| Python \| `(.*?)` \| `(.*?)`", marked("localstack-added")).groups()
         commands = self.commands_for("Python with").replace(SEND, f"{option} sh -e test.sh")
         self.assertRegex(self.shell(f"{build}\n{commands}"), '(?s)"deleted", "receives": 2.*receipt o-4.*"orders"')

@@ -21,10 +21,12 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
     --store STORE       the database for the keys and the handler's writes: postgres (default) or dynamodb
     --language NAME     typescript (default), python or rust
     --from PLACE        lambda-inbox's git URL, or \`make dist\` output (default: this tool's install source, or INBOX_REPO)
-  add CONSUMER          add the migration, the prune and the alarms to an existing SAM project
-    --template FILE     your SAM template (default: template.yaml, .yml or .json)
-    --function ID       the consumer's logical ID, if several functions read SQS queues
-    --publish-to ID|ARN a queue or topic that the handler publishes to; can be repeated (default: those that it refers to)
+  add CONSUMER          add the migration, the prune and the alarms to the SAM project in this folder
+    --function ID       the function's logical ID in your template
+    --queue ID          the logical ID of the queue that it reads
+    --timeout SECONDS   the function's Timeout (default: 900)
+    --fifo              the queue is a FIFO queue
+    --publish-to ID|ARN a queue or topic that the handler publishes to; can be repeated
     --from PLACE        as for init
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql

@@ -14,7 +14,11 @@ pub(crate) mod report;
 pub(crate) mod rules;
 mod servers;
 
+pub(crate) use file::{entries, items};
+pub(crate) use input::Source;
+pub(crate) use model::fix_target::FixTarget;
 pub(crate) use model::parts;
+pub(crate) use model::setting::Setting;
 pub(crate) use output::print;
 
 use crate::call::{Common, Error, has_database};
@@ -94,7 +98,7 @@ Examples:
 Exit codes: 0 no warnings or errors, 1 warnings or errors, 2 invalid arguments, 3 the doctor could not run, a request failed, there was nothing to check, or no template declares a given --parameter";
 
 /// Parses a `KEY=VALUE` argument.
-fn parse_parameter(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
     let (name, value) = parts.ok_or("expected KEY=VALUE, such as FunctionTimeout=60")?;
     Ok((name.to_owned(), value.to_owned()))

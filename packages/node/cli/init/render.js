@@ -3,13 +3,13 @@
 // Turns the templates into a project's texts. scripts/dev/bundle-init explains the templates.
 
 const { existsSync, readFileSync } = require('node:fs');
-const { dirname, resolve } = require('node:path');
+const { basename, dirname, resolve } = require('node:path');
 
 /** @import { Origin } from './origin.js' */
 /** @typedef {{ name: string, language: string, tool: string, source: string, store: string }} Choices */
 
 /**
- * The text of each file by its path, the files of `make dist` that the project needs, and the next commands.
+ * The text of each file by its path, the paths that files of `make dist` get in the project, and the next commands.
  * @typedef {{ files: Map<string, string>, vendor: string[], next: string }} Project
  */
 
@@ -44,7 +44,9 @@ function renderTemplates(prefixes, words, values, { dist, url = '', commit = '' 
   }
   const next = files.get('NEXT');
   files.delete('NEXT');
-  const vendor = settings.filter(([key, file]) => key === 'vendor' || (key === 'vendor_if_present' && existsSync(`${dist}/${file}`)));
+  const vendor = settings.filter(
+    ([key, file]) => key === 'vendor' || (key === 'vendor_if_present' && existsSync(`${dist}/${basename(file)}`)),
+  );
   return { files, vendor: vendor.map(([, file]) => file), next };
 }
 

@@ -4,7 +4,7 @@
 
 const { execFileSync } = require('node:child_process');
 const { existsSync, lstatSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } = require('node:fs');
-const { dirname, join, resolve } = require('node:path');
+const { basename, dirname, join, resolve } = require('node:path');
 
 /** We unpack these. Each holds one folder, whose name is the archive's without this ending. */
 const ARCHIVE = /\.(crate|tar\.gz)$/;
@@ -16,9 +16,10 @@ const ARCHIVE = /\.(crate|tar\.gz)$/;
 function write(folder, texts, dist, vendor, remedy) {
   const files = new Map([...texts].map(([path, text]) => [path, Buffer.from(text)]));
   const archives = new Set();
-  for (const name of vendor) {
+  for (const target of vendor) {
+    const name = basename(target);
     if (!existsSync(join(dist, name))) throw new Error(`${dist} lacks ${name}: give --from a folder with the files of \`make dist\``);
-    const path = `vendor/${name.replace(ARCHIVE, '')}`;
+    const path = target.replace(ARCHIVE, '');
     files.set(path, readFileSync(join(dist, name)));
     if (ARCHIVE.test(name)) archives.add(path);
   }

@@ -98,7 +98,7 @@ def _parser() -> argparse.ArgumentParser:
         return commands.add_parser(name, help=text, description=text)
 
     add_init_options(command("init", "generate a project with a handler, a test and a deployment"))
-    define_add_options(command("add", "add the migration, the prune and the alarms to an existing SAM project"))
+    define_add_options(command("add", "add the migration, the prune and the alarms to the SAM project in this folder"))
     one = command("migrate", "create or upgrade the tables in DATABASE_URL, with your psycopg, psycopg2 or asyncpg")
     one.add_argument("--print", action="store_true", help="change nothing, and print a script for psql")
     one.add_argument(

@@ -6,10 +6,7 @@
 //! separate build.
 
 pub(crate) mod add;
-mod consumer;
-mod mappings;
 mod origin;
-mod outline;
 mod render;
 mod write;
 

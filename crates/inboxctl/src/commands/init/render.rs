@@ -15,7 +15,7 @@ pub(super) type StringMap = BTreeMap<String, String>;
 pub(super) struct Project {
     /// The content of each file, by path.
     pub(super) files: StringMap,
-    /// The `make dist` artifacts to copy into the project's `vendor` folder, by file name.
+    /// The paths in the project of the `make dist` artifacts that it needs.
     pub(super) vendor: Vec<String>,
     /// The commands that the user should run next.
     pub(super) next: String,
@@ -67,7 +67,11 @@ pub(super) fn render_templates(
     let mut vendor = Vec::new();
     let settings = render_template(&templates["values"], &tags, &given)?;
     for setting in Regex::new(r"(?m)^(\w+)=(.*)")?.captures_iter(&settings) {
-        let is_present = || Path::new(&origin.dist).join(&setting[2]).exists();
+        let is_present = || {
+            Path::new(&origin.dist)
+                .join(file_name(&setting[2]))
+                .exists()
+        };
         if &setting[1] == "vendor" || (&setting[1] == "vendor_if_present" && is_present()) {
             vendor.push(setting[2].to_owned());
         } else {
@@ -92,6 +96,14 @@ pub(super) fn render_templates(
         vendor,
         next,
     })
+}
+
+/// Returns the name of the `make dist` artifact for an entry of [`Project::vendor`].
+pub(super) fn file_name(path: &str) -> &str {
+    path.trim_end_matches('/')
+        .rsplit('/')
+        .next()
+        .unwrap_or(path)
 }
 
 fn is_in_workspace(destination: &Path) -> Result<bool, Error> {

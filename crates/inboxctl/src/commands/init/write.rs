@@ -1,6 +1,6 @@
 //! Writes a project to disk: either all of its files or none.
 
-use super::render::Project;
+use super::render::{Project, file_name};
 use crate::call::Error;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,6 +12,8 @@ enum Content {
     /// The path of an archive to unpack. It contains one folder, which has the archive's name
     /// without the extension.
     Archive(PathBuf),
+    /// The path of a Python wheel to unpack into a folder.
+    Wheel(PathBuf),
 }
 
 /// Writes the project into `folder`, and returns the paths of its files. `dist` is the folder that
@@ -29,7 +31,8 @@ pub(super) fn write(
     for (path, text) in &project.files {
         files.insert(path.clone(), Content::Bytes(text.clone().into_bytes()));
     }
-    for name in &project.vendor {
+    for path in &project.vendor {
+        let name = file_name(path);
         let file = dist.join(name);
         if !file.exists() {
             let dist = dist.display();
@@ -38,10 +41,13 @@ pub(super) fn write(
             )
             .into());
         }
-        match name.strip_suffix(".crate").or(name.strip_suffix(".tar.gz")) {
-            Some(name) => files.insert(format!("vendor/{name}"), Content::Archive(file)),
-            None => files.insert(format!("vendor/{name}"), Content::Bytes(fs::read(file)?)),
-        };
+        if let Some(path) = path.strip_suffix(".crate").or(path.strip_suffix(".tar.gz")) {
+            files.insert(path.to_owned(), Content::Archive(file));
+        } else if let Some(path) = path.strip_suffix(&format!("/{name}/")) {
+            files.insert(path.to_owned(), Content::Wheel(file));
+        } else {
+            files.insert(path.clone(), Content::Bytes(fs::read(file)?));
+        }
     }
     let conflicts = files
         .iter()
@@ -98,6 +104,17 @@ fn create(file: &Path, content: &Content) -> Result<(), Error> {
                 .stdin(File::open(archive)?);
             if !tar.status()?.success() {
                 return Err("tar failed to unpack the archive".into());
+            }
+        }
+        Content::Wheel(wheel) => {
+            let python = if cfg!(windows) { "python" } else { "python3" };
+            let mut unzip = Command::new(python);
+            unzip
+                .args(["-I", "-m", "zipfile", "-e"])
+                .arg(wheel)
+                .arg(file);
+            if !unzip.status().is_ok_and(|status| status.success()) {
+                return Err(format!("{python} is missing, or failed to unpack the wheel").into());
             }
         }
     }

@@ -125,12 +125,12 @@ pub(super) fn flag(value: &Value) -> Option<bool> {
 }
 
 /// Iterates over an array's items. Yields nothing for any other value.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
 /// Iterates over an object's entries. Yields nothing for any other value.
-pub(super) fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(crate) fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
 }
 

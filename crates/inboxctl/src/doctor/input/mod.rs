@@ -8,3 +8,5 @@ pub(super) mod aws;
 mod cloudformation;
 pub(super) mod paths;
 mod terraform;
+
+pub(crate) use cloudformation::source::Source;

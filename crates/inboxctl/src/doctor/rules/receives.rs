@@ -163,7 +163,7 @@ fn should_keep_order(mapping: &Mapping) -> bool {
 /// without processing the batch's other redelivered messages. If `maxReceiveCount` were odd, those
 /// messages could be skipped on their last receive and move to the DLQ. See `postponed_positions` in
 /// lambda-inbox's `batch/turns.rs`.
-fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
+pub(crate) fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
     let visibility_min = mapping
         .queue
         .visibility_timeout
@@ -258,7 +258,7 @@ fn total_retry_delay(
 }
 
 /// Reports a queue where a failing message can expire before it moves to the DLQ.
-pub(super) fn expires_before_dlq(mapping: &Mapping) -> Option<Finding> {
+pub(crate) fn expires_before_dlq(mapping: &Mapping) -> Option<Finding> {
     let queue = &mapping.queue;
     let receives = queue.redrive.value()?.receives_max?;
     let retention = queue.retention?;

@@ -13,7 +13,7 @@ from .origin import Origin
 
 class Project(NamedTuple):
     files: dict[str, str]
-    # The files of `make dist` that the project needs.
+    # The paths that files of `make dist` get in the project.
     vendor: list[str]
     # The commands to run next.
     next: str
@@ -47,7 +47,9 @@ def render_templates(prefixes: tuple[str, ...], words: set[str], values: dict[st
                 path = key.partition("/")[2]
                 files[path] = files.get(path, "") + text
     commands = files.pop("NEXT")
-    vendor = [value for key, value in settings if key == "vendor" or (key == "vendor_if_present" and Path(origin.dist, value).exists())]
+    vendor = [
+        value for key, value in settings if key == "vendor" or (key == "vendor_if_present" and Path(origin.dist, Path(value).name).exists())
+    ]
     return Project(files, vendor, commands)
 
 

@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import zipfile
 from pathlib import Path
 
 # We unpack these. Each holds one folder, whose name is the archive's without this ending.
@@ -15,14 +16,17 @@ ARCHIVE = r"\.(crate|tar\.gz)$"
 def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str], remedy: str) -> list[str]:
     """Returns the paths of the project's files. `remedy` is the advice if some of them exist."""
     files = {path: text.encode() for path, text in texts.items()}
-    archives = set()
-    for name in vendor:
+    archives, wheels = set(), {}
+    for target in vendor:
+        name = Path(target).name
         if not Path(dist, name).exists():
             raise RuntimeError(f"{dist} lacks {name}: give --from a folder with the files of `make dist`")
-        path = f"vendor/{re.sub(ARCHIVE, '', name)}"
+        path = re.sub(ARCHIVE, "", target).removesuffix(f"/{name}/")
         files[path] = Path(dist, name).read_bytes()
         if re.search(ARCHIVE, name):
             archives.add(path)
+        elif target.endswith("/"):
+            wheels[path] = Path(dist, name)
     for path in files:
         for parent in Path(os.path.abspath(Path(folder, path))).parents:
             if parent.is_file():
@@ -40,6 +44,9 @@ def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str], reme
             file.parent.mkdir(parents=True, exist_ok=True)
             if path in archives:
                 subprocess.run(["tar", "-xzf", "-"], cwd=file.parent, input=content, check=True)
+            elif path in wheels:
+                with zipfile.ZipFile(wheels[path]) as wheel:
+                    wheel.extractall(file)
             else:
                 file.write_bytes(content)
     except BaseException:

@@ -10,6 +10,7 @@ mod loops;
 mod nested;
 mod properties;
 mod resources;
+pub(crate) mod source;
 mod stacks;
 mod streams;
 mod topics;
