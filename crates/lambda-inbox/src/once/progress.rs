@@ -15,7 +15,7 @@ pub(super) struct Progress {
     /// Whether the run has reached all earlier calls of its message. It is `None` until
     /// `begin_call` has answered.
     pub(super) has_caught_up: Option<bool>,
-    /// Whether a new call has given up waiting for that.
+    /// Whether a new call has timed out waiting for the run to reach the earlier ones.
     pub(super) has_skipped: bool,
     /// How many calls have begun and not ended.
     pub(super) open_count: usize,
@@ -25,7 +25,7 @@ pub(super) struct Progress {
     /// The first reason why the message must fail permanently.
     pub(super) refusal: Option<String>,
     /// The first error of a call that is left for a later delivery. It overrides a permanent error,
-    /// which would lose that call.
+    /// or the call would never be made.
     pub(super) postponed: Option<String>,
     /// The first error of any call.
     error: Option<String>,
@@ -41,8 +41,8 @@ impl Progress {
         self.error.get_or_insert(reason);
     }
 
-    /// Returns the error after which such a call must not start, because it may be a fallback for
-    /// the call that has failed.
+    /// Returns the earlier error that keeps a new call from starting, because the new call may be a
+    /// fallback. An independent call ignores the errors of other independent calls.
     pub(super) fn obstacle(&self, may_skip: bool) -> Option<&String> {
         self.refusal.as_ref().or(match may_skip {
             true => self.dependent_error.as_ref(),
@@ -50,7 +50,7 @@ impl Progress {
         })
     }
 
-    /// Returns the handler's result, unless it ignores the error of a call.
+    /// Returns the handler's result, or the error of a call if the handler has ignored it.
     pub(super) fn restore_error(&self, result: Result<(), BulkError>) -> Result<(), BulkError> {
         let is_retried = matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent());
         if !is_retried && let Some(reason) = &self.postponed {

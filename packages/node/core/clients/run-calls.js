@@ -8,11 +8,14 @@ const NOT_REACHED = 'this attempt has not reached an earlier call of its message
 class RunCalls {
   /** Whether the run has reached all earlier calls of its message. It is undefined until begin_call has answered. @type {boolean | undefined} */
   hasCaughtUp;
-  /** Whether the run fails because it has not. */
+  /** Whether the run fails because it has skipped an earlier call. */
   hasSkipped = false;
   /** How many calls have begun and not ended, except those that wait for the run to catch up. */
   activeCount = 0;
-  /** The first error of a call that is left for a later delivery. It overrides a permanent error, which would lose that call. @type {Error | undefined} */
+  /**
+   * The first error of a call that is left for a later delivery. It overrides a permanent error, or the call would never be made.
+   * @type {Error | undefined}
+   */
   postponed;
   /** The names of the calls that have no `id`. @type {Set<string>} */
   namesWithoutId = new Set();
@@ -29,7 +32,7 @@ class RunCalls {
     if (!isIndependent) this.#dependentError ??= { cause };
   }
 
-  /** Returns the error after which such a call must not start, because it may be a fallback for the call that has failed. @param {boolean} maySkip */
+  /** Returns the earlier error that keeps a new call from starting, because the new call may be a fallback. @param {boolean} maySkip */
   obstacle(maySkip) {
     return maySkip ? this.#dependentError : this.#error;
   }

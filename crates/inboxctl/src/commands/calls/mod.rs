@@ -21,7 +21,7 @@ The list has every call that blocks a message, with one of these reasons:
   wrote    It wrote in the message's transaction. `accept` lets a retry skip that write.
   skipped  A retry did not reach it. `accept` lets the message commit, or make new calls, without it.
 
-Each command takes several attempts. If some fail, the others are still resolved, and \
+Each command accepts one or more attempt UUIDs. If some fail, the others are still resolved, and \
     the exit code is 3. `done --result` also supplies the missing result of a call that is already \
     done, and with --replace, it overwrites a wrong result. Such a call is not listed, so take its \
     attempt from the failure reason. `not-done --replace` undoes a finished call. Messages that \
@@ -58,8 +58,9 @@ call yourself, and after `done`, also run `inboxctl calls accept ATTEMPT`.
 ";
 
 const ACCEPT_HINT: &str = "\
-A call that is changed, wrote or skipped has been made, and blocks its message. Fix the handler,
-or record or reverse the call. Then run `inboxctl calls accept ATTEMPT...`, and redrive the message.
+If the status is `changed`, `wrote` or `skipped`, the service has acted, and the message is blocked.
+Fix the handler, add the call's effect to your tables, or undo it at the service. Then run
+`inboxctl calls accept ATTEMPT...`, and redrive the message.
 Accepting a skipped call lets its message make new calls, such as a second charge.
 ";
 

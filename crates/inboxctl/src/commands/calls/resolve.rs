@@ -138,7 +138,7 @@ impl Resolution {
             Self::Accept { .. } if calls.iter().all(is_skipped) => (
                 "accepted",
                 "The message may commit WITHOUT this call, and may make NEW calls in its place, such as \
-                 a second charge. Record or reverse the call first.",
+                 a second charge. First add its effect to your tables, or undo it at the service.",
             ),
             Self::Accept { .. } if calls.iter().any(is_skipped) => (
                 "accepted",

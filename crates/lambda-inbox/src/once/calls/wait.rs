@@ -17,8 +17,8 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Calls {
-    /// Returns when the run has reached its earlier calls, or when another call has failed. Half of
-    /// the handler's time is kept for the call or the failure.
+    /// Returns when the run has reached its earlier calls, or when another call has failed. It fails
+    /// after at most half of the remaining time, and leaves the rest for reporting that.
     pub(super) async fn wait_for_earlier_calls(&self, call: &CallAttempt) -> Result<(), OnceError> {
         let mut idle_since = Instant::now();
         let end = self.timekeeper.latest_stop_time(self.turn);

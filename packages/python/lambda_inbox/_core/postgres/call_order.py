@@ -45,7 +45,8 @@ class CallOrder:
             raise RuntimeError(f"{self._attempt.label} was not made, because its message has failed: {INSIDE_ONE_CALL}; {reason}")
 
     def is_held(self, since: float) -> bool:
-        """No call starts while a failed one waits, because that would prolong the wait, and the handler may stop at that failure."""
+        """Returns whether this call must wait. A failed call delays its error until the running calls have ended, so a new call would
+        delay it further, and the handler may stop at that error."""
         now = time.monotonic()
         failed_names = self._run.calls.failed.values()
         is_behind_failure = self._attempt.name in failed_names or (bool(failed_names) and now < since + OTHER_NAME_SECONDS)
@@ -65,7 +66,8 @@ class CallOrder:
         calls.first_failure = calls.first_failure or (self._task_id, time.monotonic())
 
     async def wait_for_earlier_calls(self) -> None:
-        """Concurrent tasks or threads may be about to reach them. Half of the handler's time is kept for the call or the failure."""
+        """Waits for concurrent tasks or threads to reach the message's earlier calls. It uses at most half of the remaining time, and
+        leaves the rest for making the call or reporting the failure."""
         run, calls = self._run, self._run.calls
         until = (clock.now() + run.deadline.until) / 2
         idle_max = IDLE_SECONDS_BY_RECEIVE[: run.receives][-1]
@@ -83,7 +85,7 @@ class CallOrder:
 
     def _may_wait(self) -> bool:
         invocation = self._run.invocation
-        # A nested call would wait for its own caller, and a stop would replace the error.
+        # A nested call would deadlock with its caller, and near the deadline, a timeout would hide the original error.
         return invocation.is_async and not is_in_call.get() and invocation.left > GRACE
 
 
