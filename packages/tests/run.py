@@ -5,6 +5,7 @@ import compileall
 import os
 import random
 import re
+import runpy
 import subprocess
 import sys
 import unittest
@@ -17,12 +18,17 @@ TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
 SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile"]
+CORE = runpy.run_path(ROOT / "scripts/dev/core_files.py")
 
 
 def all_files() -> list[str]:
     # The files in guide/ are for pytest. Other tests run them.
     ours = [file for file in TESTS.rglob("test_*.py") if not file.is_relative_to(TESTS / "guide")]
-    return sorted(str(file.relative_to(ROOT)) for file in ours)
+    return sorted(str(file.relative_to(ROOT)) for file in ours if not is_left_to_core(file, "COMPLETE"))
+
+
+def is_left_to_core(file: Path, list_name: str) -> bool:
+    return bool(os.environ.get("WITHOUT_CORE")) and str(file.relative_to(TESTS)) in CORE[list_name]
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
@@ -44,13 +50,17 @@ def speed_up_process_starts() -> None:
     """The tests start thousands of short processes, and most of those run with -B, so they would compile the sources each time."""
     for folder in ROOT / "packages/python/lambda_inbox", TESTS / "support", TESTS / "python":
         compileall.compile_dir(folder, quiet=2)
+    # Node 22 and later can keep their compiled modules too.
+    os.environ.setdefault("NODE_COMPILE_CACHE", str(Path(os.environ["LAMBDA_INBOX_NODE_MODULES"]).parent / "compile-cache"))
     # With this variable, Node 20 parses all root certificates at each start. The tests only connect to their own servers.
     os.environ.pop("NODE_EXTRA_CA_CERTS", None)
 
 
 def run_in_a_process(file: str) -> tuple[bool, str]:
+    skipped = f"{CORE['NODE_CLIENTS']},{CORE['PYTHON_CLIENTS']}" if is_left_to_core(ROOT / file, "PER_CLIENT") else ""
+    variables = os.environ | {"SKIPPED_CLIENTS": skipped}
     # The test files import psycopg, so they are forked from that driver's server.
-    process = start_python("psycopg", [__file__, file], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+    process = start_python("psycopg", [__file__, file], env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     output, _ = process.communicate()
     return process.returncode == 0, output
 

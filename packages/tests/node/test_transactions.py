@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 from unittest import mock
 
+from run import is_left_to_core
 from support import forms
 
 RUN_BY_NPM_TEST = {"conformance", "errors", "handlers", "time"}
@@ -19,5 +20,5 @@ class Node(forms.InNode):
 
 for file in Path(__file__).parent.glob("*.test.js"):
     name = file.name.removesuffix(".test.js")
-    if name not in RUN_BY_NPM_TEST | RUN_BY_ANOTHER_TEST:
+    if name not in RUN_BY_NPM_TEST | RUN_BY_ANOTHER_TEST and not is_left_to_core(file, "COMPLETE"):
         setattr(Node, f"test_{name.replace('-', '_')}", lambda self, file=file: self.passes(file.name))

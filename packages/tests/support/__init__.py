@@ -36,6 +36,8 @@ INBOX = (MIGRATION, ACCOUNT)
 
 def is_chosen(language, client):
     """CLIENT=knex runs only the clients with this word in their name or language. CLIENT=pg,psycopg lists exact names."""
+    if client and client in os.environ.get("SKIPPED_CLIENTS", "").split(","):
+        return False
     chosen = os.environ.get("CLIENT", "")
     return client in chosen.split(",") if "," in chosen else chosen in f"{language} {client}"
 
