@@ -57,15 +57,16 @@ SELECT message_id, processed_at FROM lambda_inbox.inbox WHERE consumer = 'paymen
 -- This never overwrites a result. If the call is already done, use lambda_inbox.replace_result('ATTEMPT', 'THE_RESULT', true) instead,
 -- and add kind => 'json' for JSON.
 --
--- If the handler passes no `id`, name the message's key. Its scope is in the column source of the consumer's other keys. The ID that
--- `inboxctl calls not-done` prints has both parts, as in key:THE_SCOPE#order-7, where the scope has %23 for # and %25 for %.
--- test: restore-record-default-call
+-- Name the message's key, so that its retry must reach the call. The key's scope is in the column source of the consumer's other keys.
+-- For a call without an `id`, the ID that `inboxctl calls not-done` prints has both parts, as in key:THE_SCOPE#order-7, where the scope
+-- has %23 for # and %25 for %. If the handler passes an `id`, put it in place of the first NULL in both statements.
+-- test: restore-record-call
+BEGIN;
+SELECT lambda_inbox.begin_call('payments', 'charge', NULL, gen_random_uuid(), 0, NULL,
+  message_source => 'THE_SCOPE', message_id => 'order-7');
+COMMIT;
 SELECT lambda_inbox.end_call('payments', 'charge', NULL, gen_random_uuid(), convert_to('THE_RESULT', 'UTF8'), 'text',
   message_source => 'THE_SCOPE', message_id => 'order-7');
-
--- If the handler passes an `id`, use this statement instead.
--- test: restore-record-call
-SELECT lambda_inbox.end_call('payments', 'charge', 'order-7', gen_random_uuid(), convert_to('THE_RESULT', 'UTF8'), 'text');
 
 -- ## Delete a call
 -- The next delivery makes the call again, so the service acts again. Take the call's name and ID from `inboxctl explain KEY`. Unless

@@ -223,6 +223,11 @@ async fn resolve(
         (CallResolution::Accept { .. }, _) if !unknown.is_empty() => {
             return Err(FunctionError::CallWithoutResult(attempt.to_owned()));
         }
+        (CallResolution::Accept { .. }, _)
+            if accepted.is_some_and(|call| call.reason.is_none()) =>
+        {
+            return Err(FunctionError::CallNotBlocking);
+        }
         (CallResolution::Accept { .. }, _) => {
             (Ok(Vec::from_iter(accepted.cloned())), "a call was accepted")
         }

@@ -194,6 +194,12 @@ pub enum FunctionError {
          `inboxctl calls done {0} --result VALUE` or `inboxctl calls not-done {0}`"
     )]
     CallWithoutResult(String),
+    /// The call for `calls accept` blocks no message.
+    #[error(
+        "the call blocks no message, so nothing was accepted: redrive its message, and if that \
+         fails again, run `inboxctl calls` to see why"
+    )]
+    CallNotBlocking,
     /// The result for `calls done` was declared as JSON, but is not valid.
     #[error("the result is not valid JSON: correct it, or pass a string with --result")]
     ResultNotJson,
@@ -240,6 +246,7 @@ impl From<FunctionError> for Diagnostic {
             FunctionError::Calls(_)
             | FunctionError::NoSuchAttempt
             | FunctionError::CallWithoutResult(_)
+            | FunctionError::CallNotBlocking
             | FunctionError::ResultNotJson
             | FunctionError::ResultLooksLikeJson => "LambdaInbox.CallsFailed",
             FunctionError::Stream(_) => "LambdaInbox.StreamUnknown",

@@ -37,6 +37,10 @@ def load_version_32(database: Database) -> None:
     database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {dump} RESET ALL")
 
 
+def record_call_with_id() -> str:
+    return marked("restore-record-call").replace("'charge', NULL", "'charge', 'order-7'")
+
+
 class Runbooks(unittest.TestCase):
     def setUp(self) -> None:
         self.database = self.new_database()
@@ -127,14 +131,15 @@ class Runbooks(unittest.TestCase):
         self.assertEqual(subscriber.one(columns), self.database.one(columns))
 
     def test_a_call_with_the_default_id_is_recorded_and_deleted_by_hand(self) -> None:
-        self.database.connection.execute(marked("restore-record-default-call"))
+        self.database.connection.execute(marked("restore-record-call"))
         self.assertEqual(begin_request(self.database, "any"), "done")
         id = self.database.one("SELECT id FROM lambda_inbox.calls_of_message('order-7', 1)")
         self.database.connection.execute(marked("reprocess-delete-call").replace("THE_CALL_ID", id))
         self.assertEqual(begin_request(self.database, "any"), "call")
 
     def test_a_call_that_a_restore_lost_is_recorded_by_hand(self) -> None:
-        self.database.connection.execute(marked("restore-record-call"))
+        self.database.connection.execute(record_call_with_id())
+        self.assertTrue(self.database.one("SELECT lambda_inbox.has_earlier_calls('payments', 'THE_SCOPE', 'order-7')"))
         self.assertEqual(
             begin(self.database, "payments", "order-7"),
             {"state": "done", "result": "THE_RESULT", "kind": "text", "attempt": ANY, "has_caught_up": None},
@@ -142,7 +147,7 @@ class Runbooks(unittest.TestCase):
 
     def test_a_long_result_is_recorded_by_hand(self) -> None:
         result = json.dumps("line\n" * 200)
-        self.database.connection.execute(marked("restore-record-call").replace("THE_RESULT", result))
+        self.database.connection.execute(record_call_with_id().replace("THE_RESULT", result))
         self.assertEqual(begin(self.database, "payments", "order-7")["result"], result)
 
     def test_reprocessing_deletes_only_the_chosen_call(self) -> None:
@@ -168,6 +173,17 @@ class Runbooks(unittest.TestCase):
         self.assertEqual(
             [state("'north'", "north/7"), state("'south'", "south/8"), state("'south'", "south/7")], ["unknown", "unknown", "call"]
         )
+
+    def test_the_tenant_is_also_added_to_an_id_that_a_call_has_gained(self) -> None:
+        def state(id: str) -> str:
+            with psycopg.connect(self.database.url) as message:
+                [run] = message.execute("SELECT pg_current_xact_id()::text").fetchone()
+                values = f"'shipping', 'label', {id}, gen_random_uuid(), 0, NULL, 'north', 'a', 'north', 'm-1', '{run}'"
+                return json.loads(self.database.one(f"SELECT lambda_inbox.begin_call({values})"))["state"]
+
+        self.assertEqual([state("NULL"), state("'7'")], ["call", "unknown"])
+        self.database.connection.execute(marked("calls-add-tenant"))
+        self.assertEqual(state("'north/7'"), "unknown")
 
     def test_a_tenants_role_publishes_a_message_again_but_cannot_read_it(self) -> None:
         role, connection = f"tenant_{uuid.uuid4().hex}", self.database.connection

@@ -100,6 +100,19 @@ class Retries(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
+    def test_an_independent_call_waits_for_a_slow_task_whose_call_was_marked_as_skipped(self):
+        async def steps(refund, context):
+            async def late():
+                await asyncio.sleep(0.2)
+                await refund("a")
+
+            await asyncio.gather(refund("b", independent=True), late())
+
+        self.attempt("connect", [{"id": "a"}], fails=True)
+        self.assert_ends(self.attempt("connect", []), "failed", SKIPPED)
+        self.assert_ends(self.attempt("async connect", steps, receives=4), "processed")
+        self.assertEqual(self.charges, ["a", "b"])
+
     def test_a_nested_call_is_skipped_with_its_outer_call(self):
         async def steps(refund, context):
             await refund("outer", call=partial(refund, "inner"))

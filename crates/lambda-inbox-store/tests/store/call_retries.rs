@@ -127,11 +127,22 @@ async fn accepting_a_skip_even_twice_does_not_accept_another_request() {
 }
 
 #[tokio::test]
+async fn accepting_a_skip_accepts_nothing_if_a_retry_has_reached_the_call_since() {
+    let mut world = World::new().await;
+    charge(&mut world, "NULL", "'a'", "x").await;
+    skip_all(&mut world).await;
+    assert_eq!(charge(&mut world, "NULL", "'a'", "x").await, "done");
+    accept_all(&mut world).await;
+    assert_eq!(has_earlier_calls(&mut world.connection).await, "true");
+    assert_eq!(charge(&mut world, "NULL", "'a'", "y").await, "refused");
+}
+
+#[tokio::test]
 async fn a_call_that_becomes_independent_cannot_replace_a_skipped_one_until_that_is_accepted() {
     let mut world = World::new().await;
     charge(&mut world, "NULL", "'first-provider'", "x").await;
     skip_all(&mut world).await;
-    for expected in ["retry", "call"] {
+    for expected in ["behind", "call"] {
         let run = new_run(&world).await;
         let independent = format!("{}, true", run.id);
         let state = charge(&mut world, &independent, "'second-provider'", "x").await;

@@ -20,7 +20,7 @@ const HASHES: &[(i64, &str)] = &[
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
     (
-        37,
+        38,
         "a67a0b12dddf357cf5ebe4321cac1337742225e3bd0a08a3f81e07ce521685e1",
     ),
 ];

@@ -104,8 +104,9 @@ use std::time::Duration;
 ///
 /// A retry must reach every call that its message has made, before it starts a new call or commits.
 /// Otherwise the message fails until an operator accepts the earlier call. A new call first waits
-/// for concurrent work to reach the earlier ones: for longer on each receive, but for at most half
-/// of the handler's time, and for at most 30 seconds in which no call is running.
+/// for concurrent work to reach the earlier ones: for at most half of the handler's remaining time,
+/// and while no call is running, for 0.25 to 30 seconds depending on the receive count. If that
+/// work needs longer than the first limit, raise the function's timeout.
 /// [`independent`](Once::independent) relaxes both rules.
 ///
 /// # Concurrent calls

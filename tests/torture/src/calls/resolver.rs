@@ -57,7 +57,12 @@ pub(super) async fn release_changed_paths(world: &World, provider: &Provider) ->
     if !skipped.is_empty() {
         let mut arguments = vec!["accept", "--yes"];
         arguments.extend(skipped.iter().map(String::as_str));
-        inboxctl_calls(world, &arguments).await?;
+        // A retry may have reached a call since it was listed. The others are still accepted.
+        if let Err(error) = inboxctl_calls(world, &arguments).await
+            && !error.to_string().contains("blocks no message")
+        {
+            return Err(error);
+        }
     }
     Ok(())
 }

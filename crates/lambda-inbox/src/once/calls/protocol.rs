@@ -125,7 +125,7 @@ impl Calls {
                 self.timekeeper.may_start_call(self.turn) && self.fail_after_error(once).is_ok();
             let (attempt, reason) = match state {
                 CallState::Behind => {
-                    self.wait_for_earlier_calls(call).await?;
+                    self.wait_for_earlier_calls(call, once.may_skip()).await?;
                     continue;
                 }
                 CallState::Call if may_start => {

@@ -10,7 +10,7 @@ from .call_results import hash_of, to_text
 from .calls import CallAttempt
 
 NOT_A_REQUEST = "once takes the request as its second argument, which must be a dict or a list, so the call was not made"
-TEXT_FIX = 'wrap the value, as in {"text": value}. If it is the call\'s ID, also pass it as the option id'
+TEXT_FIX = 'wrap the value, as in {"text": value}. If it is the call\'s ID from the body, also pass it as the option id'
 INSTANCE_FIX = 'convert the instance to a dict, as with dataclasses.asdict or model_dump(mode="json")'
 NEEDS_ID = (
     "this message's key changes if the producer resends it, which would repeat the call, so the call was not made: take the key from the "

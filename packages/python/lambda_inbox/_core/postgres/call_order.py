@@ -22,7 +22,8 @@ CLEANUP_SECONDS = 0.1
 OTHER_NAME_SECONDS = 2.0
 
 # How long a new call waits for the earlier ones while no other call is running. The limit grows with each receive, so that a handler
-# whose concurrent tasks are slow needs no operator, even if its queue allows few receives.
+# whose concurrent tasks are slow needs no operator. It then starts over, so that a message which has really skipped a call seldom
+# delays its batch.
 IDLE_SECONDS_BY_RECEIVE = (0.25, 1.0, 4.0, 16.0, 30.0)
 
 is_in_call = ContextVar("lambda_inbox.is_in_call", default=False)
@@ -70,7 +71,7 @@ class CallOrder:
         leaves the rest for making the call or reporting the failure."""
         run, calls = self._run, self._run.calls
         until = (clock.now() + run.deadline.until) / 2
-        idle_max = IDLE_SECONDS_BY_RECEIVE[: run.receives][-1]
+        idle_max = IDLE_SECONDS_BY_RECEIVE[(run.receives - 1) % len(IDLE_SECONDS_BY_RECEIVE)]
         idle_since = time.monotonic()
         calls.active.discard(self._attempt)
         while True:
