@@ -59,6 +59,25 @@ async fn a_sequence_that_has_started_again_is_found_and_its_fix_restores_the_ord
 }
 
 #[tokio::test]
+async fn a_consumer_with_calls_that_the_sequence_lacks_is_found_and_its_fix_marks_it() {
+    let mut world = World::migrated().await;
+    let url = world.database.url();
+    let call = "SELECT lambda_inbox.begin_call('sales', 'mail', 'a', gen_random_uuid(), 0, NULL)";
+    world.sql(call).await;
+    assert!(fixes(&world, &url).is_empty());
+    world
+        .sql("SELECT setval('lambda_inbox.inbox_callers', 0)")
+        .await;
+    let found = fixes(&world, &url);
+    assert_eq!(found.len(), 1);
+    // The operator's role may not read the calls, which must not fail its other checks.
+    let operator = world.operator().await;
+    assert!(fixes(&world, &operator).is_empty());
+    world.sql(&found[0]).await;
+    assert!(fixes(&world, &url).is_empty());
+}
+
+#[tokio::test]
 async fn sequences_that_the_role_may_not_read_are_not_checked() {
     let mut world = World::migrated().await;
     let url = world.operator().await;

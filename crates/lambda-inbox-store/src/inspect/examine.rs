@@ -74,6 +74,10 @@ pub struct DatabaseFacts {
     /// The tables whose `position` values are ahead of their sequence, as happens after logical
     /// replication. This is `None` if the check did not run or is not available.
     pub ahead_of_sequence: Option<Vec<String>>,
+    /// The consumers that have calls, but whose bit in the sequence `inbox_callers` is clear. This
+    /// is empty if the role may not read the calls.
+    #[serde(default)]
+    pub unmarked_callers: Vec<String>,
     /// The default isolation levels of the database, the consumers' roles and the connected role.
     /// This is `None` if the check did not run.
     pub isolation: Option<IsolationDefaults>,
@@ -224,6 +228,7 @@ pub async fn examine(
         .unwrap_or_default();
     facts.shared_names = inspector.shared_names().await?;
     facts.ahead_of_sequence = inspector.tables_ahead_of_sequence().await?;
+    facts.unmarked_callers = inspector.unmarked_callers().await?;
     facts.load = Some(inspector.sample_load().await?);
     facts.lacking = inspector.check_roles(&facts.role, consumer_roles).await?;
     Ok(facts)

@@ -49,4 +49,18 @@ impl Inspector<'_> {
         }
         Ok(Some(ahead))
     }
+
+    /// Returns the consumers that have calls, but whose bit in `inbox_callers` is clear. A sequence
+    /// without a value is safe, because every message then searches for its calls.
+    pub(super) async fn unmarked_callers(&mut self) -> sqlx::Result<Vec<String>> {
+        let callers = format!("{}()", self.schema.table("consumers_with_calls"));
+        if !self.can_read("inbox_call").await? || !self.can_execute(&callers).await? {
+            return Ok(Vec::new());
+        }
+        let sql = format!(
+            "SELECT array_agg(name ORDER BY name) FROM {callers} AS name WHERE NOT {}(name)",
+            self.schema.table("may_have_calls")
+        );
+        Ok(self.fetch_value(sql).await?.unwrap_or_default())
+    }
 }

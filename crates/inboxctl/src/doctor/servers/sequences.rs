@@ -28,7 +28,26 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
             fix: repair_sql(&database.schema, table),
         });
     }
+    report.findings.extend(unmarked_callers(database));
     report
+}
+
+fn unmarked_callers(database: &DatabaseFacts) -> Option<Finding> {
+    let schema = &database.schema;
+    let consumers = database.unmarked_callers.join(", ");
+    (!consumers.is_empty()).then(|| Finding {
+        severity: Severity::Error,
+        code: "sequence-behind",
+        subject: format!("{schema}.inbox_callers"),
+        location: Location::default(),
+        seen: format!("The sequence does not record that these consumers have calls: {consumers}."),
+        why: "Their retries can commit without reaching the calls of an earlier attempt.".to_owned(),
+        fix: format!(
+            "-- As the tables' owner, with the consumers paused.\n\
+             SELECT setval('\"{schema}\".inbox_callers', 0);\n\
+             SELECT \"{schema}\".note_caller(name) FROM \"{schema}\".consumers_with_calls() AS name;"
+        ),
+    })
 }
 
 /// Returns SQL that restores the order of a table's rows and advances its sequence.
