@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         38,
-        "a67a0b12dddf357cf5ebe4321cac1337742225e3bd0a08a3f81e07ce521685e1",
+        "eb1b5c8cccfe7d562278de96d9e192f3b64b6707d2b0403c4484f6778d7cc35d",
     ),
 ];
 

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 37. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 38. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -206,7 +206,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 37 THEN
+IF found_version > 38 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -264,13 +264,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 37 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 38 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 37) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 38) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -2163,11 +2163,11 @@ $_______________________________________________________________$;
 -- path would charge a second provider, or commit without the charge. Numbering the calls and checking only at the COMMIT were rejected,
 -- because both still repeat calls.
 --
--- The primary key must find a message's calls, because an index cannot be added to a large table without blocking calls. Those without
--- an ID share one `id`. For the others, the table has two kinds of bookkeeping rows, whose `name` is empty:
+-- We look up a message's calls by the primary key, because building another index in a migration would block calls. Those without an ID
+-- all use default_call_id(). For the others, the table has two kinds of bookkeeping rows, whose `name` is empty and which reuse columns:
 --
---   A header  Each begin_call() updates its message's newest header. Its `result` counts the calls that the run in `reached_by` has yet to
---             reach, so that a retry with n calls reads them twice instead of n times. Its `check_after_seconds` counts its updates.
+--   A header  Each begin_call() updates its message's newest header. Its `result` caches how many calls the run in `reached_by` has yet
+--             to reach, so that they aren't counted again for every call. Its `check_after_seconds` counts the row's updates.
 --   A link    There is one for each call with an ID. Its `linked_id` and `scope` are that call's ID and name.
 --
 -- The functions run with the owner's privileges, so that existing roles need no new grants. A role that may insert keys may record
@@ -2399,13 +2399,11 @@ BEGIN
         UPDATE "lambda_inbox".inbox_call AS c SET block_reason = 'skipped', used_at = CASE WHEN c.result IS NOT NULL THEN timestamptz 'infinity' END
         WHERE (c.id, c.name, c.consumer) = (skipped.call_id, skipped.name, $1);
         reason := coalesce(reason, format(
-            'this attempt has not reached the earlier call %s. %s, and run `inboxctl calls accept %s`, which also lets new calls be made, '
-            'such as a second charge. If no other call can replace it, its option `independent` lets future messages skip it, which is '
-            'only safe for IDs from the body',
-            to_json(skipped.name),
-            CASE WHEN skipped.is_unknown THEN 'Resolve its unknown outcome with `inboxctl calls`. If it was made, record' ELSE 'Record' END
-                || ' or reverse it',
-            skipped.attempt));
+            'this attempt has not reached the earlier call %1$s. %2$sIf no retry will, add its effect to your tables and run '
+            '`inboxctl calls accept %3$s`, which also lets new calls be made, such as a second charge, or undo it at the service and run '
+            '`inboxctl calls not-done --replace %3$s`. The option `independent` lets future messages skip it, but is only safe for IDs '
+            'from the body, and if no other call can replace it',
+            to_json(skipped.name), CASE WHEN skipped.is_unknown THEN 'First resolve it with `inboxctl calls`. ' END, skipped.attempt));
     END LOOP;
     RETURN json_build_object('reason', reason);
 END $_______________________________________________________________$;
@@ -2427,7 +2425,7 @@ BEGIN
         AND (id IS NOT NULL OR octet_length(message_source) <= 512)) IS NOT TRUE
     THEN
         RAISE invalid_parameter_value USING MESSAGE =
-            'a call needs a name of 1 to 128 bytes and an ID of 1 to 512 bytes, such as ''charge'' and the order''s ID';
+            'a call needs a name of 1 to 128 bytes and an ID of 1 to 512 bytes, such as ''charge'' and the order''s ID from the body';
     -- Such an ID could reach another tenant's call. An operator passes it without a message, to record that call.
     ELSIF id LIKE 'key:%#%' AND message_id IS NOT NULL THEN
         RAISE invalid_parameter_value USING MESSAGE = 'an ID of the form key:SCOPE#ID is reserved for calls without an ID: give it a prefix';
@@ -2460,7 +2458,8 @@ DECLARE
     counted integer;
     is_required boolean;
 BEGIN
-    -- These two come before the test of the transaction, so that any later delivery waits for us in find_earlier_calls().
+    -- Set the bit and lock the header before checking that the message's transaction is open, so that any later delivery waits for us in
+    -- find_earlier_calls().
     PERFORM "lambda_inbox".note_caller($1);
     header := "lambda_inbox".lock_call_header($1, prefix);
     -- asyncpg cannot read its transaction's ID without a round trip, so it passes a larger number, on which it holds a lock. A real ID
@@ -2478,7 +2477,8 @@ BEGIN
         -- The handler still makes the call without an ID, so an equal call with an ID must get a row of its own.
         UPDATE "lambda_inbox".inbox_call SET linked_id = CASE WHEN reached_by = run THEN '' END
         WHERE (id, name, consumer) = (call_id, $2, $1) AND linked_id <> ''
-        RETURNING CASE WHEN reached_by = run THEN 'an equal call with an ID has used its result, which the next delivery avoids' END INTO refusal;
+        RETURNING CASE WHEN reached_by = run THEN 'a call with an ID and the same request has used its stored result. The next delivery treats '
+            'them as two calls' END INTO refusal;
     ELSIF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1)) THEN
         UPDATE "lambda_inbox".inbox_call SET linked_id = call_id
         WHERE (id, name, consumer) = (default_id, $2, $1) AND request_hash = $4 AND linked_id IS NULL AND reached_by IS DISTINCT FROM run;
@@ -2498,7 +2498,7 @@ BEGIN
     UPDATE "lambda_inbox".inbox_call SET reached_by = run, result = coalesce(unreached, 0), used_at = clock_timestamp(),
         check_after_seconds = check_after_seconds + 1
     WHERE (id, name, consumer) = (header.id, '', $1);
-    -- The message's open transaction keeps every version of a header, and each lookup reads them all. So a new one soon takes over.
+    -- The message's open transaction keeps Postgres from removing a header's old row versions, so a new header keeps the lookups fast.
     IF header.id IS NULL OR header.updates >= 16 THEN
         INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, result, used_at, reached_by)
         VALUES ($1, '', prefix || '.' || to_char(coalesce(right(header.id, 8)::integer + 1, 0), 'FM00000000'), gen_random_uuid(), now(), 0,
@@ -2596,16 +2596,14 @@ BEGIN
         RETURN json_build_object('state', 'retry', 'reason', format(
             '%s was not started, because it might not finish before the function''s timeout', label));
     ELSIF unreached > 0 AND stored.reached_by IS DISTINCT FROM run THEN
-        IF NOT is_independent THEN
-            RETURN json_build_object('state', 'behind');
-        -- The handler may have enabled the option because of this message's error, and its new call may replace the skipped one.
-        ELSIF EXISTS (
+        -- Even an independent call waits if its message has skipped a call. Somebody may have enabled the option to clear that error,
+        -- and the new call may then repeat the skipped one.
+        IF NOT is_independent OR EXISTS (
             SELECT FROM "lambda_inbox".unreached_calls($1, $9, $10, run) AS u, LATERAL (
                 SELECT FROM "lambda_inbox".inbox_call AS c
                 WHERE (c.id, c.name) = (u.call_id, u.name) AND (c.consumer = $1 AND c.block_reason = 'skipped') IS TRUE LIMIT 1) AS c
         ) THEN
-            RETURN json_build_object('state', 'retry', 'reason',
-                label || ' was not made, because its message has skipped a call: see `inboxctl calls`');
+            RETURN json_build_object('state', 'behind');
         END IF;
     END IF;
     INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds, scope, request_hash, message_source, message_id,
@@ -2822,7 +2820,8 @@ BEGIN
 END $_______________________________________________________________$;
 
 -- Lets messages continue without a call that they have skipped, or with the result of a call whose request has changed or that has
--- written. Accepting a skip accepts nothing else, even if it is repeated. Returns the calls with the `reason` why they were blocking.
+-- written. Returns the calls with the `reason` why they were blocking, and accepts nothing but that reason. It is null if a call blocks
+-- nothing, for example because a retry has reached the call since an error asked to accept it.
 --
 -- A call without a result is left out, because its check would search for the new request, find nothing, and call again. This reads the
 -- whole table once.
@@ -2835,13 +2834,13 @@ BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     END IF;
-    FOR stored IN SELECT c.id, c.name, c.consumer, c.block_reason, coalesce(c.block_reason = 'skipped', c.may_skip, false) AS is_skip
+    FOR stored IN SELECT c.id, c.name, c.consumer, c.block_reason, (c.block_reason <> 'skipped') IS TRUE AS is_refused
         FROM "lambda_inbox".inbox_call AS c
         WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
     LOOP
         RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET block_reason = NULL, used_at = clock_timestamp(),
-            may_skip = nullif(stored.is_skip OR c.may_skip, false), has_written = stored.is_skip AND c.has_written,
-            request_hash = CASE WHEN stored.is_skip THEN c.request_hash END
+            may_skip = CASE WHEN stored.block_reason = 'skipped' THEN true ELSE c.may_skip END,
+            has_written = c.has_written AND NOT stored.is_refused, request_hash = CASE WHEN NOT stored.is_refused THEN c.request_hash END
         WHERE (c.id, c.name, c.consumer) = (stored.id, stored.name, stored.consumer)
         RETURNING c.consumer, c.name, c.id, c.attempt, c.started_at, c.message_source, c.message_id, stored.block_reason;
     END LOOP;
@@ -4017,7 +4016,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (37, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (38, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -4030,7 +4029,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 37 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 38 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -4150,5 +4149,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 37) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 38) AS version_after;
 COMMIT;
