@@ -113,6 +113,16 @@ class Retries(Calling):
         self.assert_ends(self.attempt("async connect", steps, receives=4), "processed")
         self.assertEqual(self.charges, ["a", "b"])
 
+    def test_many_independent_calls_behind_a_skipped_one_still_report_it(self):
+        async def steps(refund, context):
+            for recipient in range(100):
+                with suppress(RuntimeError):
+                    await refund(f"to-{recipient}", independent=True)
+
+        self.attempt("connect", [{"id": "a"}], fails=True)
+        self.attempt("connect", [])
+        self.assert_ends(self.attempt("connect", steps, receives=2), "failed", SKIPPED)
+
     def test_a_nested_call_is_skipped_with_its_outer_call(self):
         async def steps(refund, context):
             await refund("outer", call=partial(refund, "inner"))

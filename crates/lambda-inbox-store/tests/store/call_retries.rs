@@ -131,7 +131,8 @@ async fn accepting_a_skip_accepts_nothing_if_a_retry_has_reached_the_call_since(
     let mut world = World::new().await;
     charge(&mut world, "NULL", "'a'", "x").await;
     skip_all(&mut world).await;
-    assert_eq!(charge(&mut world, "NULL", "'a'", "x").await, "done");
+    let run = new_run(&world).await;
+    assert_eq!(charge(&mut world, &run.id, "'a'", "x").await, "done");
     accept_all(&mut world).await;
     assert_eq!(has_earlier_calls(&mut world.connection).await, "true");
     assert_eq!(charge(&mut world, "NULL", "'a'", "y").await, "refused");

@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         38,
-        "eb1b5c8cccfe7d562278de96d9e192f3b64b6707d2b0403c4484f6778d7cc35d",
+        "21b242f4280f52d2f7ff79b168e6cfa700ec1eb3600d5ef438ac4b7e6a852b05",
     ),
 ];
 

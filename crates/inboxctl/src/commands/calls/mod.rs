@@ -60,11 +60,8 @@ call yourself, and after `done`, also run `inboxctl calls accept ATTEMPT`.
 const ACCEPT_HINT: &str = "\
 If the status is `changed`, `wrote` or `skipped`, the service has acted, and the message is blocked.
 Fix the handler, run `inboxctl calls accept ATTEMPT...`, and redrive the message.
-
-Don't accept a skipped call if a retry will reach it. Otherwise, do one of these:
-  Add its effect to your tables, and accept it. The message may then make new calls, such as a
-  second charge.
-  Undo it at the service, and run `inboxctl calls not-done --replace ATTEMPT`.
+Accepting a skipped call lets its message make new calls, such as a second charge. If the message
+then commits without the call, add the call's effect to your tables, or undo it at the service.
 ";
 
 #[derive(Args, Debug)]

@@ -138,8 +138,8 @@ impl Resolution {
             Self::Accept { .. } if calls.iter().all(is_skipped) => (
                 "accepted",
                 "The message may commit WITHOUT this call, and may make NEW calls in its place, such as \
-                 a second charge. First add its effect to your tables. If you have undone it at the \
-                 service, use `not-done --replace` instead, or a retry may still get its result.",
+                 a second charge. If it does commit without the call, then add the call's effect to your \
+                 tables, or undo it at the service. Until then, a retry may still get its result.",
             ),
             Self::Accept { .. } if calls.iter().any(is_skipped) => (
                 "accepted",

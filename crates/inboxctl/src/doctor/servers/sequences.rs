@@ -43,8 +43,7 @@ fn unmarked_callers(database: &DatabaseFacts) -> Option<Finding> {
         seen: format!("The sequence does not record that these consumers have calls: {consumers}."),
         why: "Their retries can commit without reaching the calls of an earlier attempt.".to_owned(),
         fix: format!(
-            "-- As the tables' owner, with the consumers paused.\n\
-             SELECT setval('\"{schema}\".inbox_callers', 0);\n\
+            "-- As the tables' owner.\n\
              SELECT \"{schema}\".note_caller(name) FROM \"{schema}\".consumers_with_calls() AS name;"
         ),
     })

@@ -39,7 +39,8 @@ impl Calls {
             if progress.open_count > progress.waiting_count {
                 idle_since = Instant::now();
             }
-            if Instant::now() > until.min(idle_since + idle_max) {
+            // Once a call has given up, each of many independent calls must not wait again.
+            if progress.has_skipped || Instant::now() > until.min(idle_since + idle_max) {
                 progress.has_skipped = true;
                 break;
             }

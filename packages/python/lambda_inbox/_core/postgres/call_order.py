@@ -80,7 +80,8 @@ class CallOrder:
                 return
             if calls.active:
                 idle_since = time.monotonic()
-            if time.monotonic() > idle_since + idle_max or clock.now() > until:
+            # Once a call has given up, each of many independent calls must not wait again.
+            if calls.has_skipped or time.monotonic() > idle_since + idle_max or clock.now() > until:
                 calls.has_skipped = True
                 calls.postpone(f"{self._attempt.label} was not made, because {NOT_REACHED}")
 
