@@ -82,10 +82,30 @@ class Packages(AddCase):
         for option, value in ("--timeout", "30s"), ("--timeout", "5401"), ("--queue", "my-queue"), ("--publish-to", "arn:aws:s3:::a"):
             self.assertIn(option, self.block(option, value, code=2))
 
-    def test_a_second_run_keeps_the_first_consumer_and_passes_no_unknown_parameter(self):
+    def test_a_second_run_keeps_the_first_consumers_values_and_raises_the_retentions(self):
+        for program, runtime in RUNTIMES.items():
+            template = (folder := self.project(EXISTING.replace("RUNTIME", runtime))) / "template.yaml"
+            first = self.add(program, folder, *IDS, "--publish-to", "ReceiptsQueue")
+            add_printed_lines(template, first.replace("KeyRetention: 42d", "KeyRetention: 28d"))
+            second = self.add(program, folder, "--function", "Refunds", "--queue", "Returns", "--publish-to", "Audit", name="refund")
+            content = add_printed_lines(template, second)
+            inbox, *alarms = (
+                content["Resources"][f"LambdaInbox{suffix}"]["Properties"]["Parameters"] for suffix in ("", "Alarms", "AlarmsRefunds")
+            )
+            self.assertEqual([each["ConsumerName"] for each in (inbox, *alarms)], ["ship:v2", "ship:v2", "refund"])
+            self.assertEqual((inbox["PublishTo"], inbox["KeyRetention"]), ({"Fn::GetAtt": ["ReceiptsQueue", "Arn"]}, "42d"))
+            self.assertLessEqual({"VerifyCommand", "VerifyCommandRefunds"}, set(content["Outputs"]))
+
+    def test_a_rerun_before_merging_is_complete_once_its_lines_are_uncommented(self):
+        self.add("node", folder := self.project(EXISTING.replace("RUNTIME", "nodejs24.x")))
+        printed = self.add("node", folder, *IDS, "--publish-to", "ReceiptsQueue").replace("YOUR_SQS_EVENT", "Messages")
+        add_printed_lines(folder / "template.yaml", re.sub(r"# (?=ConsumerName:|PublishTo:)", "", printed))
+        self.assert_healthy(folder)
+
+    def test_alarms_get_no_parameter_that_their_file_lacks(self):
         for program in RUNTIMES:
             self.add(program, folder := self.folder())
-            self.assertRegex(self.add(program, folder), r"(?s)only append to ConsumerName.*new names.*EvaluationPeriods: 54")
+            self.assertIn("EvaluationPeriods: 54", self.add(program, folder))
             self.use_alarms_without_periods(folder)
             self.assertNotIn("EvaluationPeriods:", self.add(program, folder))
 

@@ -76,14 +76,16 @@ class Reading(AddCase):
         printed, resources = self.adopt(shop())
         self.assertRegex(printed, r"(?s)MaximumConcurrency: 10.*VisibilityTimeout: 240\n.*maxReceiveCount: 22\n  Lost:.*1209600.*sam sync")
         self.assertEqual(variables(resources)["LAMBDA_INBOX_DB_HOST"], parameters(resources)["DatabaseHost"])
-        self.assertNotRegex(printed, "PublishTo|KeyRetention|BatchSize|Assumed|Subnet")
+        self.assertNotRegex(printed, "PublishTo|BatchSize|Assumed|Subnet")
+        self.assertRegex(printed, r"(?s)--publish-to.*never sent.*Cargo Lambda")
 
     def test_a_second_consumer_extends_the_first_ones_resources(self):
         template = shop(SECOND, function("Environment: { Variables: { AUDIT: !Ref Audit } }"))
         self.adopt(template, "--function", "Shipping", is_complete=False)
         inbox = "\nResources: { LambdaInbox: { Properties: { Parameters: { DatabasePort: 6000, Schema: shop } } } }\n"
         add_printed_lines(self.last / "template.yaml", inbox + "\n" + function("Environment: { Variables: { LAMBDA_INBOX_SCHEMA: shop } }"))
-        _, resources = self.adopt(None, "--function", "Refunding", folder=self.last, name="refund")
+        printed, resources = self.adopt(None, "--function", "Refunding", folder=self.last, name="refund")
+        self.assertIn("Refunding uses the same database as LambdaInbox", printed)
         self.assertEqual((parameters(resources)["ConsumerName"], parameters(resources)["KeyRetention"]), ("ship,refund", "42d"))
         self.assertEqual(parameters(resources)["PublishTo"], parse('!Join [",", [!GetAtt Audit.Arn, !Ref Notices]]'))
         for alarms, name in ("LambdaInboxAlarms", "Shipping"), ("LambdaInboxAlarmsRefunding", "Refunding"):
@@ -91,6 +93,12 @@ class Reading(AddCase):
         second = variables(resources, "Refunding")
         self.assertEqual((second["LAMBDA_INBOX_DB_PORT"], second["LAMBDA_INBOX_SCHEMA"]), (6000, "shop"))
         self.assertIn("needs no more lines", self.add("inboxctl", self.last, "--function", "Shipping", name="ship"))
+
+    def test_a_second_consumer_needs_its_own_name_and_the_same_schema(self):
+        schema = "Resources: { Refunding: { Properties: { Environment: { Variables: { LAMBDA_INBOX_SCHEMA: refunds } } } } }"
+        self.adopt(shop(SECOND, schema), "--function", "Shipping", is_complete=False)
+        for name, remedy in ("ship", "give Refunding a name of its own"), ("refund", 'prunes "lambda_inbox": use that schema'):
+            self.assertIn(remedy, self.add("inboxctl", self.last, "--function", "Refunding", name=name, code=3))
 
     def test_alarms_get_only_the_parameters_that_their_file_declares(self):
         self.adopt(shop(SECOND), "--function", "Shipping", is_complete=False)
@@ -119,23 +127,29 @@ Resources:
         accepted = shop(fifo, "Metadata: { inboxctl: { accept: { fifo-group-overtaken: speed } } }")
         self.assertRegex(self.adopt(accepted, is_complete=False)[0], r"(?s)BatchSize: 1 .*maxReceiveCount: 22\n")
 
-    def test_messages_outlast_their_retries_and_keys_outlast_messages(self):
-        for retention, expected, is_long in (1800, 1209600, True), (86400, 86400, False), (345601, 345601, True):
-            _, resources = self.adopt(shop(f"Resources: {{ Parcels: {{ Properties: {{ MessageRetentionPeriod: {retention} }} }} }}"))
-            self.assertEqual(resources["Parcels"]["Properties"]["MessageRetentionPeriod"], expected)
-            self.assertEqual("KeyRetention" in parameters(resources), is_long)
+    def test_retentions_are_raised_and_never_lowered(self):
+        _, resources = self.adopt(shop("Resources: { Parcels: { Properties: { MessageRetentionPeriod: 1800 } } }"))
+        self.assertEqual(resources["Parcels"]["Properties"]["MessageRetentionPeriod"], 1209600)
+        inbox = "\nResources: { LambdaInbox: { Properties: { Parameters: { SourceRetention: 18d, KeyRetention: 90d } } } }\n"
+        add_printed_lines(self.last / "template.yaml", inbox)
+        _, resources = self.adopt(None, folder=self.last)
+        self.assertEqual((parameters(resources)["SourceRetention"], parameters(resources)["KeyRetention"]), ("28d", "90d"))
 
-    def test_only_node_and_python_may_connect_with_their_own_variables(self):
-        for runtime, variable, gets_settings in [
-            ("provided.al2023", "PGHOST", True),
-            ("provided.al2023", "LAMBDA_INBOX_DB_TLS", True),
-            ("nodejs22.x", "DYNAMODB_TABLE", True),
-            ("nodejs22.x", "PGHOST", False),
-        ]:
-            template = shop(function(f"Runtime: {runtime}, Environment: {{ Variables: {{ {variable}: verify-full }} }}"))
-            printed, resources = self.adopt(template, is_complete=gets_settings)
-            self.assertEqual("LAMBDA_INBOX_DB_SECRET_ARN" in variables(resources), gets_settings, variable)
-            self.assertEqual(f"because it has {variable}" in printed, not gets_settings)
+    def test_only_a_login_that_the_inbox_reads_counts_as_a_connection(self):
+        for runtime, variable in ("provided.al2023", "LAMBDA_INBOX_DB_TLS"), ("nodejs22.x", "DYNAMO_DB_TABLE"), ("python3.12", "PGHOST"):
+            _, resources = self.adopt(shop(function(f"Runtime: {runtime}, Environment: {{ Variables: {{ {variable}: verify-full }} }}")))
+            self.assertIn("LAMBDA_INBOX_DB_SECRET_ARN", variables(resources))
+
+    def test_a_login_that_one_branch_lacks_is_an_assumption(self):
+        for otherwise, is_assumed in ("!Ref AWS::NoValue", True), ("b", False):
+            folder = self.project(shop(LIVE, function(f"Environment: {{ Variables: {{ DATABASE_URL: !If [Live, a, {otherwise}] }} }}")))
+            self.assertEqual("Shipping has DATABASE_URL wherever you deploy it" in self.add("inboxctl", folder), is_assumed)
+
+    def test_the_maximum_concurrency_never_exceeds_the_reserved_one(self):
+        for reserved, expected in (1, "too low for a MaximumConcurrency"), (2, "MaximumConcurrency: 2 "):
+            printed = self.add("inboxctl", self.project(shop(function(f"ReservedConcurrentExecutions: {reserved}"))))
+            self.assertIn(expected, printed)
+            self.assertEqual(printed.count("MaximumConcurrency"), 1)
 
     def test_no_line_replaces_conditional_variables(self):
         branches = "!If [Live, { DATABASE_URL: a }, { DATABASE_URL: b }]"
@@ -147,7 +161,7 @@ Resources:
             printed, resources = self.adopt(shop(LIVE, change), is_complete=False)
             self.assertNotIn("LAMBDA_INBOX", json.dumps(resources))
             self.assertRegex(printed, f"(?s){advice}.*LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES")
-            self.assertNotIn("LAMBDA_INBOX_DB_HOST", printed)
+            self.assertNotIn("LAMBDA_INBOX_DB_HOST:", printed)
 
     def test_the_supporting_functions_join_the_consumers_vpc(self):
         vpc = function("VpcConfig: { SubnetIds: [!Ref Private, subnet-2], SecurityGroupIds: !Split [/, sg-1/sg-2] }")
@@ -206,6 +220,26 @@ Resources:
         self.assertEqual(parameters(resources)["PublishTo"], parse('!Join [",", [!If [Live, !Ref Notices, !Ref AWS::NoValue]]]'))
         _, resources = self.adopt(shop(), "--publish-to", "Audit", "--publish-to", "arn:aws:sns:eu-west-1:1:news")
         self.assertEqual(parameters(resources)["PublishTo"], parse('!Join [",", [!GetAtt Audit.Arn, "arn:aws:sns:eu-west-1:1:news"]]'))
+
+    def test_a_queue_that_only_globals_names_is_no_destination_if_a_function_reads_it(self):
+        shared = "Globals: { Function: { Environment: { Variables: { A: !Ref Returns, B: !Ref Audit } } } }"
+        own = function("Environment: { Variables: { A: !Ref Returns } }")
+        for changes, expected in ([], "!GetAtt Audit.Arn"), ([own], '!Join [",", [!GetAtt Audit.Arn, !GetAtt Returns.Arn]]'):
+            _, resources = self.adopt(shop(SECOND, shared, *changes), "--function", "Shipping", is_complete=False)
+            self.assertEqual(parameters(resources)["PublishTo"], parse(expected))
+
+    def test_a_resource_without_the_consumers_condition_refers_to_conditional_ones_with_if(self):
+        conditions = "Resources: { Refunding: { Condition: Live }, Audit: { Condition: Live } }"
+        self.adopt(shop(LIVE, SECOND, conditions), "--function", "Shipping", is_complete=False)
+        options = "--function", "Refunding", "--publish-to", "Audit"
+        _, resources = self.adopt(None, *options, folder=self.last, name="refund", is_complete=False)
+        self.assertEqual(parameters(resources)["PublishTo"], parse('!Join [",", [!If [Live, !GetAtt Audit.Arn, !Ref AWS::NoValue]]]'))
+        self.assertEqual(variables(resources, "Refunding")["LAMBDA_INBOX_SEND_OUTBOX"], "on")
+
+        role = "Resources: { Shipping: { Condition: Live }, Own: { Type: AWS::IAM::Role } }"
+        _, resources = self.adopt(shop(LIVE, role, function("Role: !GetAtt Own.Arn")))
+        policy = parse("!If [Live, !GetAtt LambdaInbox.Outputs.DatabaseAccess, !Ref AWS::NoValue]")
+        self.assertEqual(resources["Own"]["Properties"]["ManagedPolicyArns"], [policy])
 
     def test_the_commands_build_a_template_in_another_folder_with_the_users_tools(self):
         for runtime, expected in [

@@ -28,7 +28,7 @@ pub(crate) use connections::check_connections;
 pub(crate) use connectivity::{
     WHY_UNDECLARED_POOLER, check_route_to_sqs, end_of_support, may_use_undeclared_proxy,
 };
-pub(crate) use receives::{expires_before_dlq, propose_settings};
+pub(crate) use receives::propose_settings;
 
 pub(crate) use lambda_inbox_functions::duration::show;
 

@@ -258,7 +258,7 @@ fn total_retry_delay(
 }
 
 /// Reports a queue where a failing message can expire before it moves to the DLQ.
-pub(crate) fn expires_before_dlq(mapping: &Mapping) -> Option<Finding> {
+pub(super) fn expires_before_dlq(mapping: &Mapping) -> Option<Finding> {
     let queue = &mapping.queue;
     let receives = queue.redrive.value()?.receives_max?;
     let retention = queue.retention?;

@@ -3,7 +3,7 @@
 use super::plan::Plan;
 use crate::doctor::Setting;
 use crate::doctor::parts::{Environment, Mapping, Redrive};
-use crate::doctor::rules::{expires_before_dlq, propose_settings};
+use crate::doctor::rules::propose_settings;
 use lambda_inbox_connect::table::{POISON_RETRY_S, REPORT_BATCH_ITEM_FAILURES, RETRY_PAUSE_MAX_S};
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ pub(super) struct Advice {
     pub(super) is_fifo: bool,
     pub(super) visibility: Duration,
     pub(super) receives: u64,
-    pub(super) needs_longest_retention: bool,
 }
 
 /// Asks the doctor's rules about the mapping as an inbox consumer's, with an assumption in place of
@@ -50,20 +49,16 @@ pub(super) fn advise(
         &mapping.function.declaration,
         &mapping.queue.declaration,
     ];
-    let prefers_progress = declarations
-        .iter()
-        .any(|it| it.accepted_codes.contains_key("fifo-group-overtaken"));
+    let prefers_progress = declarations.iter().any(|declaration| {
+        declaration
+            .accepted_codes
+            .contains_key("fifo-group-overtaken")
+    });
     let current = mapping
         .queue
         .redrive
         .value()
         .and_then(|redrive| redrive.receives_max);
-    let redrive = |receives| {
-        Setting::Is(Redrive {
-            receives_max: Some(receives),
-            dlq: Box::default(),
-        })
-    };
     let retry_variables = [POISON_RETRY_S.name, RETRY_PAUSE_MAX_S.name].map(|name| {
         let value = mapping.function.environment.get(name).value().copied();
         Some((name, value.filter(|value| value.parse::<u32>().is_ok())?))
@@ -78,20 +73,19 @@ pub(super) fn advise(
         Environment::new(variables.map(|(name, value)| (name.into(), Some(value.into()))));
     planned.function.timeout.get_or_insert(ASSUMED_TIMEOUT);
     planned.queue.is_fifo = Some(is_fifo && !prefers_progress);
-    planned.queue.redrive = redrive(current.unwrap_or_default().max(RECEIVES_MIN));
+    planned.queue.redrive = Setting::Is(Redrive {
+        receives_max: Some(current.unwrap_or_default().max(RECEIVES_MIN)),
+        dlq: Box::default(),
+    });
     let (visibility, mut receives) = propose_settings(&planned).ok_or_else(|| {
         format!("no retry settings suit {label}: run `inboxctl doctor` on the template")
     })?;
     if mapping.queue.visibility_timeout == Some(visibility) {
         receives = receives.max(current.unwrap_or_default());
     }
-    planned.queue.visibility_timeout = Some(visibility);
-    planned.queue.redrive = redrive(receives);
     Ok(Advice {
         is_fifo,
         visibility,
         receives,
-        // Several failing messages can block a FIFO group one after the other.
-        needs_longest_retention: is_fifo || expires_before_dlq(&planned).is_some(),
     })
 }

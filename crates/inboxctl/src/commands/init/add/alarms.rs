@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::HashMap;
 use std::path::Path;
 
-const FILE: &str = "alarms.yaml";
+pub(super) const FILE: &str = "alarms.yaml";
 const PERIODS: &str = "EvaluationPeriods";
 const PERIODS_DEFAULT: u64 = 3;
 
@@ -34,7 +34,7 @@ pub(super) fn extend(
     let is_declared = |key: &str| {
         existing_file
             .as_ref()
-            .is_none_or(|it| !it.root["Parameters"][key].is_null())
+            .is_none_or(|source| !source.root["Parameters"][key].is_null())
     };
     let alias = alias_of(&plan.root, consumer);
 
@@ -85,8 +85,8 @@ pub(super) fn extend(
 /// queue in another way are matched in order.
 fn existing_ids(root: &Value, consumer: &Consumer, queues: &[PlannedQueue]) -> Vec<Option<String>> {
     let own = applications(root, FILE)
-        .filter(|(_, it)| refers_to(&it["Parameters"]["Consumer"], &consumer.id));
-    let own = Vec::from_iter(own.map(|(id, it)| (id, yaml(&it["Parameters"]["Queue"]))));
+        .filter(|(_, alarms)| refers_to(&alarms["Parameters"]["Consumer"], &consumer.id));
+    let own = Vec::from_iter(own.map(|(id, alarms)| (id, yaml(&alarms["Parameters"]["Queue"]))));
     let mut others = own
         .iter()
         .filter(|(_, name)| queues.iter().all(|queue| queue.name != *name));
@@ -107,7 +107,7 @@ fn watched_parts(
     id: &str,
 ) -> [(&'static str, String); 5] {
     let topic = applications(&plan.root, FILE)
-        .find_map(|(_, it)| it["Parameters"].get("TopicArn").map(yaml));
+        .find_map(|(_, alarms)| alarms["Parameters"].get("TopicArn").map(yaml));
     let description = r#", Description: "The SNS topic for alarms, or none""#;
     let topic = topic.unwrap_or_else(|| plan.parameter("InboxAlarmTopicArn", description));
     let dlq = queue.dlq_name.clone().unwrap_or_else(|| {
@@ -132,10 +132,10 @@ fn alias_of(root: &Value, consumer: &Consumer) -> Option<Value> {
         return published.cloned();
     };
     let alias = entries(resources)
-        .find(|(id, it)| it["Type"] == "AWS::Lambda::Alias" && refers_to(target, id));
+        .find(|(id, resource)| resource["Type"] == "AWS::Lambda::Alias" && refers_to(target, id));
     let published = published.filter(|_| refers_to(target, &format!("{}.Alias", consumer.id)));
     alias
-        .map(|(_, it)| &it["Properties"]["Name"])
+        .map(|(_, alias)| &alias["Properties"]["Name"])
         .or(published)
         .cloned()
 }

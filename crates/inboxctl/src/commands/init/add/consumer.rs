@@ -33,7 +33,9 @@ impl Consumer {
         let mut plan = Plan::new(source.root.clone());
         let mappings = source.sqs_mappings()?;
         let id = choose(&mappings, chosen)?;
-        let own = mappings.iter().filter(|it| function_of(it) == Some(id));
+        let own = mappings
+            .iter()
+            .filter(|mapping| function_of(mapping) == Some(id));
         own.clone().try_for_each(|mapping| check(mapping, id))?;
         let owners = Vec::from_iter(own.filter_map(|mapping| path_of(mapping).first().copied()));
         let reader = source.reader(id, &owners);

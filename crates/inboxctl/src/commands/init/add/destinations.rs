@@ -12,8 +12,16 @@ pub(super) struct Destination {
     /// The YAML expression for the ARN.
     pub(super) arn: String,
     pub(super) is_topic: bool,
-    /// The destination's condition, unless the consumer has the same one.
-    pub(super) condition: Option<String>,
+    condition: Option<String>,
+}
+
+impl Destination {
+    /// Returns the condition that a reference to the destination needs, in a place that already has
+    /// the condition `within`.
+    pub(super) fn guard(&self, within: Option<&str>) -> Option<&str> {
+        let condition = self.condition.as_deref();
+        condition.filter(|_| condition != within)
+    }
 }
 
 /// Returns the given destinations, or else those that the function refers to.
@@ -22,10 +30,10 @@ pub(super) fn find(
     consumer: &Consumer,
     given: &[String],
 ) -> Result<Vec<Destination>, String> {
-    let resource = |id: &str| from_resource(root, id, &consumer.id);
+    let resource = |id: &str| from_resource(root, id);
     if given.is_empty() {
         let ids = entries(&root["Resources"]).map(|(id, _)| id.as_str());
-        let ids = ids.filter(|id| is_used(consumer, id) && !is_input(root, consumer, id));
+        let ids = ids.filter(|id| is_used(root, consumer, id) && !is_input(root, consumer, id));
         return Ok(ids.filter_map(resource).collect());
     }
     let destinations = given.iter().map(|name| {
@@ -39,10 +47,15 @@ pub(super) fn find(
 }
 
 /// Returns `value` if the stack has any of the destinations, and otherwise `fallback`.
-pub(super) fn if_any_exists(destinations: &[Destination], value: &str, fallback: &str) -> String {
+pub(super) fn if_any_exists(
+    destinations: &[Destination],
+    within: Option<&str>,
+    value: &str,
+    fallback: &str,
+) -> String {
     let mut text = fallback.to_owned();
     for destination in destinations {
-        match &destination.condition {
+        match destination.guard(within) {
             Some(condition) => text = format!("!If [{condition}, {value}, {text}]"),
             None => return value.to_owned(),
         }
@@ -51,24 +64,23 @@ pub(super) fn if_any_exists(destinations: &[Destination], value: &str, fallback:
 }
 
 /// Returns the `Relay` parameter of the alarms, if the consumer publishes.
-pub(super) fn relay(destinations: &[Destination]) -> Option<String> {
-    (!destinations.is_empty()).then(|| if_any_exists(destinations, r#""true""#, r#""false""#))
+pub(super) fn relay(destinations: &[Destination], within: Option<&str>) -> Option<String> {
+    (!destinations.is_empty())
+        .then(|| if_any_exists(destinations, within, r#""true""#, r#""false""#))
 }
 
-fn from_resource(root: &Value, id: &str, function: &str) -> Option<Destination> {
+fn from_resource(root: &Value, id: &str) -> Option<Destination> {
     let resource = &root["Resources"][id];
     let (arn, is_topic) = match resource["Type"].as_str()? {
         "AWS::SQS::Queue" => (format!("!GetAtt {id}.Arn"), false),
         "AWS::SNS::Topic" => (format!("!Ref {id}"), true),
         _ => return None,
     };
-    let condition = Some(&resource["Condition"])
-        .filter(|condition| **condition != root["Resources"][function]["Condition"]);
     Some(Destination {
         name: id.to_owned(),
         arn,
         is_topic,
-        condition: condition.and_then(Value::as_str).map(scalar),
+        condition: resource["Condition"].as_str().map(scalar),
     })
 }
 
@@ -83,15 +95,29 @@ fn from_arn(arn: &str) -> Option<Destination> {
 }
 
 /// Returns whether a variable of the function names this resource, or a policy lets it send there.
-fn is_used(consumer: &Consumer, id: &str) -> bool {
+/// `Globals` gives its variables to every function, so it may name a queue only for its reader.
+fn is_used(root: &Value, consumer: &Consumer, id: &str) -> bool {
     let policies = &consumer.properties["Policies"];
     let mut policies = items(policies).chain(policies.is_object().then_some(policies));
     let may_send = |policy: &Value| {
         let text = policy.to_string();
         text.contains("SendMessage") || text.contains("Publish")
     };
-    refers_to(&consumer.properties["Environment"], id)
+    let own_environment = &root["Resources"][&consumer.id]["Properties"]["Environment"];
+    refers_to(own_environment, id)
+        || (refers_to(&consumer.properties["Environment"], id) && !has_reader(root, id))
         || policies.any(|policy| refers_to(policy, id) && may_send(policy))
+}
+
+/// Returns whether any function of the template reads this queue.
+fn has_reader(root: &Value, id: &str) -> bool {
+    entries(&root["Resources"]).any(|(_, resource)| {
+        let properties = &resource["Properties"];
+        let events = entries(&properties["Events"]);
+        let queues = events.map(|(_, event)| &event["Properties"]["Queue"]);
+        let mut sources = queues.chain([&properties["EventSourceArn"]]);
+        sources.any(|source| refers_to(source, id))
+    })
 }
 
 /// Returns whether the function reads this queue or topic, or AWS sends its failures there.

@@ -75,6 +75,17 @@ pub(super) fn nested_entries(value: &Value) -> Vec<(&String, &Value)> {
     entries(value).chain(below).collect()
 }
 
+/// Returns whether a path of keys leads to a value in every branch of any `!If` on the way.
+pub(super) fn is_always_set(value: &Value, path: &[&str]) -> bool {
+    if let Some(("Fn::If", arguments)) = as_call(value) {
+        return is_always_set(&arguments[1], path) && is_always_set(&arguments[2], path);
+    }
+    match path.split_first() {
+        Some((key, rest)) => is_always_set(&value[*key], rest),
+        None => !value.is_null() && *value != "" && value["Ref"] != "AWS::NoValue",
+    }
+}
+
 /// Returns the value at a path of keys, or null.
 pub(super) fn at<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
     path.iter().fold(value, |value, key| &value[*key])

@@ -1,17 +1,18 @@
-//! The lines for the consumer's function: its permissions, variables and event source mappings.
+//! The lines for the consumer's function: its variables and event source mappings.
 
 use super::consumer::{Consumer, path_of};
 use super::destinations::{Destination, if_any_exists};
-use super::expression::{as_call, at, refers_to, yaml};
+use super::expression::{as_call, at, is_always_set, yaml};
 use super::inbox::Inbox;
+use super::permissions;
 use super::plan::Plan;
-use crate::doctor::{Setting, entries, items};
+use crate::doctor::Setting;
+use crate::doctor::parts::Mapping;
 use lambda_inbox_connect::facts::MAXIMUM_CONCURRENCY;
 use lambda_inbox_connect::table::{
     DATABASE_URL, DB_AUTH, DB_HOST, DB_NAME, DB_PORT, DB_SECRET_ARN, FAILURE_LOG, PROBES,
     REPORT_BATCH_ITEM_FAILURES, SCHEMA, SEND_OUTBOX,
 };
-use std::slice::from_ref;
 
 const ON: &str = r#""on""#;
 const CONCURRENCY: u64 = 10;
@@ -23,17 +24,11 @@ pub(super) fn extend(
     destinations: &[Destination],
     language: &str,
 ) {
-    let needs_connection = needs_connection(plan, consumer, inbox, language);
+    let needs_connection = needs_connection(plan, consumer, inbox);
     let secret = consumer.variable(DB_SECRET_ARN.name).map(yaml);
-    let mut policies = Vec::new();
-    if needs_connection || secret == inbox.setting("DatabaseSecretArn") && secret.is_some() {
-        policies.push(inbox.output("DatabaseAccess"));
-    }
-    if !destinations.is_empty() {
-        let policy = inbox.output("OutboxAccess");
-        policies.push(if_any_exists(destinations, &policy, "!Ref AWS::NoValue"));
-    }
-    attach_policies(plan, consumer, inbox, &policies);
+    let needs_secret =
+        needs_connection || (secret.is_some() && secret == inbox.setting("DatabaseSecretArn"));
+    permissions::grant(plan, consumer, inbox, destinations, needs_secret);
 
     let mut variables = Vec::new();
     if needs_connection {
@@ -51,7 +46,8 @@ pub(super) fn extend(
         );
     }
     variables.push((SCHEMA.name, inbox.setting("Schema")));
-    let sends = if_any_exists(destinations, ON, "!Ref AWS::NoValue");
+    let condition = plan.condition_of(&consumer.id);
+    let sends = if_any_exists(destinations, condition.as_deref(), ON, "!Ref AWS::NoValue");
     variables.push((SEND_OUTBOX.name, destinations.first().map(|_| sends)));
     variables.extend([FAILURE_LOG, PROBES].map(|variable| (variable.name, Some(ON.into()))));
     variables.retain(|(name, _)| consumer.variable(name).is_none());
@@ -80,92 +76,35 @@ pub(super) fn extend(
     }
 }
 
-/// Rust's inbox reads only its own variables. In Node and Python the handler's code opens the
-/// connection, so any variable that looks like a database setting counts.
-fn needs_connection(plan: &mut Plan, consumer: &Consumer, inbox: &Inbox, language: &str) -> bool {
+/// Returns whether the function lacks a login that the inbox reads.
+fn needs_connection(plan: &mut Plan, consumer: &Consumer, inbox: &Inbox) -> bool {
     let id = &consumer.id;
     let logins = [DATABASE_URL, DB_SECRET_ARN, DB_AUTH].map(|variable| variable.name);
-    let is_own_setting = |name: &&str| {
-        let is_match = |word: &str| {
-            ["DB", "RDS", "DATABASE"].contains(&word)
-                || word.starts_with("PG")
-                || word.starts_with("POSTGRES")
-        };
-        language != "rust" && !name.starts_with("LAMBDA_INBOX_") && name.split('_').any(is_match)
-    };
-    let names = || consumer.variables().map(|(name, _)| name.as_str());
-    let login = names().find(|name| logins.contains(name));
-    let own_setting = names().find(is_own_setting);
-    let Some(name) = login.or(own_setting) else {
-        if inbox.is_new() {
-            plan.notes.push(format!(
-                "If the database's port isn't 5432, set DatabasePort in {}, and {DB_PORT} in {id}.",
-                inbox.id
-            ));
-        }
-        return true;
-    };
-    if login.is_none() {
+    let login = logins.iter().find(|name| consumer.variable(name).is_some());
+    let is_certain =
+        |name| is_always_set(&consumer.properties, &["Environment", "Variables", name]);
+    if let Some(name) = login.filter(|_| !logins.into_iter().any(is_certain)) {
         plan.assumed.insert(format!(
-            "{id} connects to Postgres by itself, because it has {name}; the package's own connection \
-             needs {DB_HOST}, {DB_NAME} and {DB_SECRET_ARN}, and the policy {}",
+            "{id} has {name} wherever you deploy it, although an !If sets it; elsewhere it needs \
+             {DB_HOST}, {DB_NAME} and {DB_SECRET_ARN}, and the policy {}",
             inbox.output("DatabaseAccess")
         ));
     }
     if consumer.variable(REPORT_BATCH_ITEM_FAILURES.name).is_none() {
         plan.notes.push(format!(
-            "If {id} doesn't log in as the secret's user, add its Postgres role to ConsumerRoles in {}. \
-             If the port isn't 5432, also set DatabasePort.",
+            "If {id} doesn't log in as the secret's user, add its Postgres role to ConsumerRoles in {}.",
             inbox.id
         ));
     }
-    false
-}
-
-/// Attaches the policies to the function's role, and makes the function wait for the migration.
-fn attach_policies(plan: &mut Plan, consumer: &Consumer, inbox: &Inbox, policies: &[String]) {
-    let role = &consumer.properties["Role"];
-    let local_role = entries(&plan.root["Resources"])
-        .find(|(id, resource)| resource["Type"] == "AWS::IAM::Role" && refers_to(role, id))
-        .map(|(id, _)| id.clone());
-    // The linter rejects a `DependsOn` that repeats a reference of the function.
-    let gains_reference = role.is_null() && policies.iter().any(|it| it.starts_with("!GetAtt"));
-    let depends_on = &plan.root["Resources"][&consumer.id]["DependsOn"];
-    if gains_reference
-        && items(depends_on)
-            .chain([depends_on])
-            .any(|id| *id == inbox.id)
-    {
+    if inbox.is_new() {
+        let variable = login.is_none().then(|| format!(", and {DB_PORT} in {id}"));
         plan.notes.push(format!(
-            "Remove {} from the DependsOn of {}, because its policies imply it.",
-            inbox.id, consumer.id
-        ));
-    } else if !gains_reference && !refers_to(&consumer.properties, &inbox.id) {
-        plan.append(
-            &["Resources", &consumer.id],
-            "DependsOn",
-            from_ref(&inbox.id),
-        );
-    }
-    if role.is_null() {
-        plan.append(
-            &["Resources", &consumer.id, "Properties"],
-            "Policies",
-            policies,
-        );
-    } else if let Some(role) = local_role {
-        plan.append(
-            &["Resources", &role, "Properties"],
-            "ManagedPolicyArns",
-            policies,
-        );
-    } else if !policies.is_empty() {
-        plan.notes.push(format!(
-            "The role of {} is not in this template, so attach these managed policies to it yourself: {}",
-            consumer.id,
-            policies.join(", ")
+            "If the database's port isn't 5432, set DatabasePort in {}{}.",
+            inbox.id,
+            variable.unwrap_or_default()
         ));
     }
+    login.is_none()
 }
 
 /// SAM can't merge variables with an `!If`, and would drop those that `Globals` sets that way.
@@ -206,15 +145,33 @@ fn extend_mappings(plan: &mut Plan, consumer: &Consumer) {
         if at(&plan.root, &path)["FunctionResponseTypes"][0] != "ReportBatchItemFailures" {
             plan.set(&path, "FunctionResponseTypes", "[ReportBatchItemFailures]");
         }
-        if mapping.invocations_max() == Setting::Unset {
-            let reserved = mapping.function.reserved_concurrency.value();
-            let share = reserved.map(|reserved| reserved / consumer.mappings.len() as u64);
-            let limit = share
-                .unwrap_or(CONCURRENCY)
-                .clamp(*MAXIMUM_CONCURRENCY.start(), CONCURRENCY);
+        if mapping.invocations_max() == Setting::Unset
+            && let Some(limit) = concurrency_limit(plan, consumer, mapping)
+        {
             let comment = "Each invocation holds connections to the database.";
             let text = format!("{{ MaximumConcurrency: {limit} }} # {comment}");
             plan.set(&path, "ScalingConfig", text);
         }
     }
+}
+
+/// Returns the mapping's share of the function's concurrency, unless Lambda would reject it.
+fn concurrency_limit(plan: &mut Plan, consumer: &Consumer, mapping: &Mapping) -> Option<u64> {
+    let (id, count) = (&consumer.id, consumer.mappings.len() as u64);
+    let Some(reserved) = mapping.function.reserved_concurrency.or(u64::MAX) else {
+        let needed = CONCURRENCY * count;
+        plan.assumed.insert(format!(
+            "any reserved concurrency of {id} is at least {needed}"
+        ));
+        return Some(CONCURRENCY);
+    };
+    let needed = MAXIMUM_CONCURRENCY.start() * count;
+    let note = format!(
+        "The reserved concurrency of {id} is too low for a MaximumConcurrency, so Lambda can throttle healthy messages \
+         into the DLQ. If you can, raise it to {needed} and run this command again."
+    );
+    if reserved < needed && !plan.notes.contains(&note) {
+        plan.notes.push(note);
+    }
+    (reserved >= needed).then_some(CONCURRENCY.min(reserved / count))
 }

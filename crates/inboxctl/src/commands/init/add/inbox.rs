@@ -2,9 +2,8 @@
 
 use super::consumer::Consumer;
 use super::destinations::Destination;
-use super::expression::{as_call, quoted, refers_to, yaml};
+use super::expression::{quoted, refers_to, yaml};
 use super::plan::Plan;
-use super::queues::PlannedQueue;
 use crate::doctor::{entries, items};
 use lambda_inbox_connect::table::SCHEMA;
 use serde_json::Value;
@@ -23,17 +22,22 @@ pub(super) struct Inbox {
     pub(super) id: String,
     /// The path of `inbox.yaml`, relative to the template.
     pub(super) location: String,
+    /// The application's condition once the lines are merged. It can only be the consumer's.
+    pub(super) condition: Option<String>,
     /// The parameters that the template passes, or null if it lacks the application.
     parameters: Value,
 }
 
 impl Inbox {
-    pub(super) fn find(root: &Value) -> Self {
-        let existing = applications(root, "inbox.yaml")
-            .find(|(_, it)| it["Parameters"].get("ConsumerName").is_some());
+    pub(super) fn find(plan: &Plan, consumer: &Consumer) -> Self {
+        let existing = applications(&plan.root, "inbox.yaml")
+            .find(|(_, properties)| properties["Parameters"].get("ConsumerName").is_some());
         let (id, properties) = existing.unwrap_or(("LambdaInbox", &Value::Null));
+        let condition = plan.condition_of(&consumer.id);
+        let is_shared = existing.is_none() || plan.condition_of(id) == condition;
         Self {
             id: id.to_owned(),
+            condition: condition.filter(|_| is_shared),
             location: properties["Location"]
                 .as_str()
                 .unwrap_or("inbox/inbox.yaml")
@@ -65,20 +69,20 @@ impl Inbox {
         name: &str,
         language: &str,
     ) {
-        let condition = plan.condition_of(&consumer.id);
         if self.is_new() {
-            declare_application(plan, &self.id, condition, &self.location);
-        } else if plan
-            .condition_of(&self.id)
-            .is_some_and(|own| Some(own) != condition)
-        {
+            declare_application(plan, &self.id, self.condition.clone(), &self.location);
+        } else if plan.condition_of(&self.id) != self.condition {
             plan.notes.push(format!(
-                "Remove the Condition of {}, because {} needs it too.",
+                "Remove the Condition of {}, because {} needs it too, and put !If around any conditional resource in its parameters.",
                 self.id, consumer.id
             ));
         }
         let names = &self.parameters["ConsumerName"];
-        let is_listed = |names: &str| names.split(',').any(|it| [name, "*"].contains(&it.trim()));
+        let is_listed = |names: &str| {
+            names
+                .split(',')
+                .any(|listed| [name, "*"].contains(&listed.trim()))
+        };
         match names.as_str() {
             Some(names) if is_listed(names) => {}
             Some(names) => self.set(plan, "ConsumerName", quoted(&format!("{names},{name}"))),
@@ -99,11 +103,16 @@ impl Inbox {
             let mut literals = parts_of(existing).filter_map(Value::as_str);
             refers_to(existing, name) || literals.any(|arns| arns.split(',').any(|arn| arn == name))
         };
-        let missing = Vec::from_iter(destinations.iter().filter(|it| !is_listed(&it.name)));
+        let missing = Vec::from_iter(
+            destinations
+                .iter()
+                .filter(|destination| !is_listed(&destination.name)),
+        );
         if missing.is_empty() {
             return;
         }
-        let names = Vec::from_iter(missing.iter().map(|it| it.name.as_str())).join(", ");
+        let names =
+            Vec::from_iter(missing.iter().map(|destination| destination.name.as_str())).join(", ");
         // A parameter may be empty, and the list must not have an empty item.
         if let Some(parameter) = existing["Ref"]
             .as_str()
@@ -114,10 +123,15 @@ impl Inbox {
             ));
             return;
         }
-        let arns = missing.iter().map(|it| match &it.condition {
-            Some(condition) => format!("!If [{condition}, {}, !Ref AWS::NoValue]", it.arn),
-            None => it.arn.clone(),
-        });
+        let arns =
+            missing.iter().map(
+                |destination| match destination.guard(self.condition.as_deref()) {
+                    Some(condition) => {
+                        format!("!If [{condition}, {}, !Ref AWS::NoValue]", destination.arn)
+                    }
+                    None => destination.arn.clone(),
+                },
+            );
         let comment = "The outbox sends only to these. Choose others with --publish-to.";
         self.set(
             plan,
@@ -126,15 +140,14 @@ impl Inbox {
         );
     }
 
-    /// Raises the retentions if a queue and its DLQ can hold a message for more than the default 18
-    /// days. The doctor checks any value that is an expression.
-    pub(super) fn keep_keys_for(&self, plan: &mut Plan, queues: &[PlannedQueue]) {
+    /// A queue and its DLQ can each hold a message for 14 days, and its key must outlast both. The
+    /// doctor checks any value that is an expression.
+    pub(super) fn raise_retentions(&self, plan: &mut Plan) {
         for (name, needed) in [("SourceRetention", "28d"), ("KeyRetention", "42d")] {
             let existing = &self.parameters[name];
             let parse = |text| humantime::parse_duration(text).ok();
-            let is_short =
-                as_call(existing).is_none() && existing.as_str().and_then(parse) < parse(needed);
-            if is_short && queues.iter().any(|queue| queue.is_long_lived) {
+            let current = existing.as_str().and_then(parse);
+            if existing.is_null() || (current.is_some() && current < parse(needed)) {
                 self.set(plan, name, needed);
             }
         }
@@ -153,7 +166,7 @@ impl Inbox {
         let minor_version = consumer
             .runtime
             .strip_prefix("python3.")
-            .and_then(|it| it.parse().ok());
+            .and_then(|minor| minor.parse().ok());
         if language == "python" && minor_version >= Some(9_u32) {
             self.set(plan, "Runtime", &consumer.runtime);
         } else if language == "rust" && consumer.is_arm {

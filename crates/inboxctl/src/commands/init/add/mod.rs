@@ -11,8 +11,10 @@ mod destinations;
 mod expression;
 mod function;
 mod inbox;
+mod permissions;
 mod plan;
 mod queues;
+mod sharing;
 
 use super::origin::Origin;
 use super::render::{self, Project, StringMap};
@@ -68,7 +70,7 @@ impl Add {
         let path = self.template_path()?;
         let parameters = self.parameter.iter().cloned().collect();
         let (mut plan, consumer) = Consumer::find(path, &parameters, common.function.as_deref())?;
-        let inbox = Inbox::find(&plan.root);
+        let inbox = Inbox::find(&plan, &consumer);
         let folder = path.with_file_name(&inbox.location);
         let has_files = folder.is_file();
         let folder = folder.parent().unwrap_or(&folder);
@@ -78,13 +80,14 @@ impl Add {
         };
 
         let name = self.name.to_string();
+        sharing::check(&mut plan, &consumer, &inbox, &name)?;
         let destinations = destinations::find(&plan.root, &consumer, &self.publish_to)?;
         function::extend(&mut plan, &consumer, &inbox, &destinations, language);
         let queues = queues::extend(&mut plan, &consumer, self.fifo)?;
         inbox.add_consumer(&mut plan, &consumer, &name, language);
         inbox.add_destinations(&mut plan, &destinations);
-        inbox.keep_keys_for(&mut plan, &queues);
-        let relay = destinations::relay(&destinations);
+        inbox.raise_retentions(&mut plan);
+        let relay = destinations::relay(&destinations, plan.condition_of(&consumer.id).as_deref());
         alarms::extend(&mut plan, &consumer, &inbox, &name, &queues, relay, folder)?;
 
         let origin = match has_files {

@@ -19,8 +19,6 @@ pub(super) struct PlannedQueue {
     /// The condition under which the consumer reads the queue.
     pub(super) condition: Option<String>,
     pub(super) visibility: Duration,
-    /// Whether its messages can outlast the default retention of the keys' source.
-    pub(super) is_long_lived: bool,
 }
 
 pub(super) fn extend(
@@ -61,17 +59,11 @@ pub(super) fn extend(
                 None
             }
         };
-        let retention = mapping
-            .queue
-            .retention
-            .filter(|_| local_id(&mapping.queue).is_some());
         queues.push(PlannedQueue {
             name,
             dlq_name,
             condition,
             visibility: advised.visibility,
-            is_long_lived: advised.needs_longest_retention
-                || retention.is_none_or(|retention| retention > RETENTION_DEFAULT),
         });
     }
     Ok(queues)
@@ -95,13 +87,7 @@ fn change_queue(
         visibility,
         advised.visibility.as_secs(),
     );
-    if advised.needs_longest_retention {
-        keep_longest(plan, id, queue.retention);
-    } else if queue.retention.is_none() {
-        plan.assumed.insert(format!(
-            "{id} keeps messages until they reach its DLQ, and for up to 14 days"
-        ));
-    }
+    keep_longest(plan, id, queue.retention);
     let target = at(&plan.root, &policy_path)["deadLetterTargetArn"].clone();
     match &queue.redrive {
         Setting::Is(redrive) => {
