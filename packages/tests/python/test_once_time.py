@@ -261,7 +261,9 @@ class Time(Calling):
 
         def stop_at_new_point(frame, event, _):
             point = (frame.f_code, frame.f_lasti, frame.f_back.f_lasti)
-            is_ours = frame.f_code.co_filename.endswith(("postgres/once.py", "postgres/call_arguments.py", "postgres/call_order.py", "postgres/calls.py"))
+            is_ours = frame.f_code.co_filename.endswith(
+                ("postgres/once.py", "postgres/call_arguments.py", "postgres/call_order.py", "postgres/calls.py")
+            )
             if event in ("call", "c_return") and is_ours and point not in points:
                 points.append(point)
                 sys.setprofile(None)
