@@ -120,6 +120,9 @@ impl Arena {
     pub(super) async fn clear(&mut self) -> Result<()> {
         let sql = "TRUNCATE inbox, bare_inbox, lambda_inbox.inbox, lambda_inbox.inbox_call";
         self.server.run(sql).await?;
+        // All variants share a consumer name, so after one with `once`, the others would search for calls.
+        let forget_callers = "SELECT setval('lambda_inbox.inbox_callers', 0)";
+        self.server.run(forget_callers).await?;
         if let Some(redis) = &self.redis {
             redis.clear().await?;
         }
