@@ -62,7 +62,8 @@ async fn a_sequence_that_has_started_again_is_found_and_its_fix_restores_the_ord
 async fn a_consumer_with_calls_that_the_sequence_lacks_is_found_and_its_fix_marks_it() {
     let mut world = World::migrated().await;
     let url = world.database.url();
-    let call = "SELECT lambda_inbox.begin_call('sales', 'mail', 'a', gen_random_uuid(), 0, NULL)";
+    let call = "SELECT lambda_inbox.begin_call('sales', 'mail', 'a', gen_random_uuid(), 0, NULL, \
+        message_source => 'order', message_id => '7')";
     world.sql(call).await;
     assert!(fixes(&world, &url).is_empty());
     world
