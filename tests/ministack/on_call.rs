@@ -102,7 +102,7 @@ async fn the_first_command_shows_both_causes_and_who_is_affected() {
         ),
         (
             4,
-            "2 failed: ",
+            "2 poison: ",
             "field `cents`: expected i64",
             "scopes: globex (1), initech (1)",
         ),
@@ -120,7 +120,7 @@ async fn the_first_command_shows_both_causes_and_who_is_affected() {
     assert_eq!(bank.count("invoice").await, 5);
     let text = redrive("--dry-run").await;
     assert!(
-        text.contains("2 failed: ") && !text.contains("small_invoices"),
+        text.contains("2 poison: ") && !text.contains("small_invoices"),
         "{text}"
     );
 }

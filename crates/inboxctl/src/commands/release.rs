@@ -3,8 +3,8 @@
 //! Only SQS can move a message there, so the command lowers the queue's `maxReceiveCount` until
 //! each blocked message has been due for another delivery.
 
-use super::causes::{NAMES_SHOWN, print_logged};
-use super::redrive::{OVERTAKEN, postgres, print_causes, run_until_done};
+use super::causes::{print_gaps, read_causes};
+use super::redrive::{OVERTAKEN, postgres, print_cause, run_until_done};
 use crate::call::{Common, Error, has_database, region};
 use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print::{self, shell_quote_if_needed};
@@ -13,6 +13,7 @@ use crate::prompt::ask;
 use clap::Args;
 use lambda_inbox::address::Address;
 use lambda_inbox::sqs::{BACKOFF_RECEIVES_FIFO, Queue, text};
+use lambda_inbox_connect::facts::RETENTION_MAX;
 use lambda_inbox_functions::duration::show;
 use lambda_inbox_functions::redrive::{
     Cause, CauseKind, CausesRequest, KeyKind, KeyStore, Redrive,
@@ -37,7 +38,9 @@ const NOT_LISTED: &str = "A group whose message crashes the process or meets an 
 #[command(
     after_help = "Use this command only for a message that can never succeed, because its group then continues without it. It releases every message that has been received 22 times, so fix any other cause first, and leave the mapping enabled.
 
-It lowers the queue's maxReceiveCount to 22 for one visibility timeout and a minute, restores the count even if it is interrupted, and lists what has moved. If the process is killed, `inboxctl doctor` reports the low count.
+Before it asks, it lists the groups whose messages have failed that often within 14 days, and are neither processed nor in the DLQ. A message that you have deleted is still listed, so check the time of its last failure.
+
+It lowers the queue's maxReceiveCount to 22 for one visibility timeout and a minute, restores the count even if it is interrupted, and lists what has moved. It first prints the command that restores the count, in case the process is killed. `inboxctl doctor` also reports a low count.
 
 You need sqs:GetQueueAttributes and sqs:SetQueueAttributes on the queue, and the permissions of a dry run of `inboxctl redrive`.
 
@@ -59,7 +62,8 @@ pub(crate) struct Release {
 impl Release {
     pub(crate) async fn run(self, common: &Common) -> Result<ExitCode, Error> {
         let name = &self.queue;
-        let queue = Queue::find(name, &region(name).await?).await;
+        let region = region(name).await?;
+        let queue = Queue::find(name, &region).await;
         let queue = queue.map_err(|error| format!("the queue {name}: {}", text(&error)))?;
         let attributes = queue.attributes().await;
         let attributes = attributes.map_err(|error| format!("{name}: {}", text(&error)))?;
@@ -70,7 +74,8 @@ impl Release {
         if receives <= LOWERED_COUNT {
             return Err(format!(
                 "maxReceiveCount is already {receives}, so failing messages move to the DLQ by \
-                 themselves; if an earlier `inboxctl release` was killed, run `inboxctl doctor`"
+                 themselves; if an earlier `inboxctl release` was killed, run the command that it printed, \
+                 or `inboxctl doctor`"
             )
             .into());
         }
@@ -94,7 +99,7 @@ impl Release {
             policy(LOWERED_COUNT).to_string(),
             policy(receives).to_string(),
         );
-        if !lower_temporarily(wait, &queue, &lowered, &original, &mut interrupt).await? {
+        if !lower_temporarily(wait, &queue, &region, &lowered, &original, &mut interrupt).await? {
             eprintln!("maxReceiveCount is {receives} again. Some messages may have moved already.");
             return Ok(EXIT_INTERRUPTED.into());
         }
@@ -118,25 +123,25 @@ impl Release {
             return Ok(());
         }
         if can_read_log(common) {
-            // Only every tenth attempt is logged, and the mapping may have been paused.
-            let since = (visibility * 11).max(Duration::from_secs(2 * 86_400));
             let request = CausesRequest {
                 consumer: Some(self.consumer.clone()),
-                since: format!("{}s", since.as_secs()),
-                // A message can be received twice more before the count is restored.
-                min_fifo_receive_count: Some(LOWERED_COUNT.cast_signed() - 2),
+                // A message's last failure can be this old, because the mapping may have been paused.
+                since: show(RETENTION_MAX),
+                min_fifo_receive_count: Some(min_receives_to_move(visibility).cast_signed()),
                 skip: in_dlq.clone(),
             };
-            let blocked = common.call(&request).await?;
-            match blocked.causes.is_empty() {
-                true => println!(
+            let blocked = read_causes(common, &request).await?;
+            if !blocked.causes.is_empty() {
+                println!("These groups will continue without their failed messages:");
+                print_in_full(&blocked.causes);
+            } else if !blocked.is_truncated {
+                println!(
                     "No message in the failure log, apart from those in the DLQ, has had \
                      {LOWERED_COUNT} receives yet, which take at least {}.",
                     show(visibility * LOWERED_COUNT)
-                ),
-                false => println!("These groups will continue without their failed messages:"),
+                );
             }
-            print_logged(&blocked);
+            print_gaps(&blocked);
         } else {
             println!("The groups cannot be listed without --function or DATABASE_URL.");
         }
@@ -156,16 +161,33 @@ impl Release {
     }
 }
 
+/// Returns how many receives a message must have had so far to reach the lowered count in time. It
+/// is received twice more, and more often if the visibility timeout is short, because both changes
+/// of the count take time to propagate.
+fn min_receives_to_move(visibility: Duration) -> u32 {
+    let further = 2 + 2 * PROPAGATION.as_secs() / visibility.as_secs().max(1);
+    LOWERED_COUNT.saturating_sub(further.try_into().unwrap_or(u32::MAX))
+}
+
 /// Applies the `lowered` redrive policy for the time `wait`, and then restores the `original`.
 /// Returns `false` if the wait was interrupted.
 async fn lower_temporarily(
     wait: Duration,
     queue: &Queue,
+    region: &str,
     lowered: &str,
     original: &str,
     interrupt: &mut Receiver<bool>,
 ) -> Result<bool, Error> {
     let terminated = interrupt::termination()?;
+    let attributes = json!({ "RedrivePolicy": original }).to_string();
+    let [region, url, attributes] = [region, &queue.url, &attributes].map(shell_quote_if_needed);
+    let restore = format!(
+        "aws sqs set-queue-attributes --region {region} --queue-url {url} --attributes {attributes}"
+    );
+    eprintln!(
+        "Lowering maxReceiveCount to {LOWERED_COUNT}. If this process is killed, restore it with:\n{restore}"
+    );
     // Restore the policy even if this request fails, because SQS may still have applied it.
     let change = queue.set_redrive_policy(lowered).await;
     let progress = Progress::new("waiting for the blocked messages to move");
@@ -177,13 +199,6 @@ async fn lower_temporarily(
         };
     drop(progress);
     let restored = queue.set_redrive_policy(original).await;
-    let attributes = json!({ "RedrivePolicy": original }).to_string();
-    let (url, attributes) = (
-        shell_quote_if_needed(&queue.url),
-        shell_quote_if_needed(&attributes),
-    );
-    let restore =
-        format!("aws sqs set-queue-attributes --queue-url {url} --attributes {attributes}");
     match (change, restored) {
         (Ok(()), Ok(())) => Ok(is_complete),
         (Err(error), Ok(())) => {
@@ -228,10 +243,17 @@ fn print_moved(common: &Common, causes: &[Cause]) -> Result<(), Error> {
         );
     } else {
         println!("Moved to the DLQ:");
-        print_causes(causes, NAMES_SHOWN);
+        print_in_full(causes);
         println!("{OVERTAKEN}");
     }
     Ok(())
+}
+
+/// Prints every cause and group, because each group's data needs to be corrected afterwards.
+fn print_in_full(causes: &[Cause]) {
+    for cause in causes {
+        print_cause(cause, usize::MAX);
+    }
 }
 
 fn is_unread(cause: &Cause) -> bool {

@@ -28,13 +28,21 @@ fn page(numbers: impl Iterator<Item = usize>) -> ResponseTemplate {
 
 #[tokio::test]
 async fn a_scan_of_over_five_minutes_ends_although_sqs_prefers_messages_that_reappear() {
-    let count = 2_500;
+    assert_dry_run_ends(2_500, 2, FLAGS).await;
+}
+
+#[tokio::test]
+async fn a_slow_dry_run_of_few_messages_ends_too_and_ignores_the_rate() {
+    assert_dry_run_ends(950, 6, &format!("--per-second 1 {FLAGS}")).await;
+}
+
+/// Time passes on the queue's own clock.
+async fn assert_dry_run_ends(count: usize, seconds_per_receive: u64, flags: &str) {
     let sqs = sqs(&count.to_string(), "0").await;
-    // Each receive takes two seconds on the queue's own clock.
     let state = Mutex::new((0, vec![0; count]));
     answer_receives(&sqs, move |request| {
         let (now, visible_at) = &mut *state.lock().unwrap();
-        *now += 2;
+        *now += seconds_per_receive;
         if *now > 2_000 {
             return ResponseTemplate::new(400);
         }
@@ -47,7 +55,7 @@ async fn a_scan_of_over_five_minutes_ends_although_sqs_prefers_messages_that_rea
         page(numbers.into_iter())
     })
     .await;
-    let line = line(&sqs, "orders", &format!("--dry-run {FLAGS}"));
+    let line = line(&sqs, "orders", &format!("--dry-run {flags}"));
     let report = with_aws(&sqs, None, &line).json();
     assert_eq!(
         json!([report["sent"], report["finished"]]),

@@ -34,6 +34,7 @@ mod redrive;
 mod redrive_results;
 mod refusals;
 mod relay;
+mod release;
 mod reopen;
 mod row_security;
 mod sequences;

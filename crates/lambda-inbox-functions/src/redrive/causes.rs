@@ -4,15 +4,16 @@ use super::keys::Known;
 use super::message::matches_fingerprint;
 use crate::reasons::group_by_reason;
 use aws_sdk_sqs::types::Message;
-use lambda_inbox_store::inspect::{FailedMessages, LastFailure};
+use lambda_inbox_store::inspect::{LastFailure, UnprocessedMessage};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
 
 /// What is known about a group of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CauseKind {
-    /// Their last failures have the same reason.
+    /// Their last failures have the same outcome and reason.
     #[default]
     Failed,
     Processed,
@@ -27,6 +28,9 @@ pub enum CauseKind {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Cause {
     pub kind: CauseKind,
+    /// The outcome of the last attempts, such as `failed` or `poison`, if `kind` is `Failed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<String>,
     /// The error, or else a description of `kind`. A word that differs between the errors is shown
     /// as `{401|503}`, or as `…` if it has many values.
     pub reason: String,
@@ -51,6 +55,8 @@ struct Entry {
     id: String,
     group: Option<String>,
     failure: Option<LastFailure>,
+    /// The number of similar messages that have no entry, and are counted with this message.
+    unlisted: u64,
 }
 
 /// The messages so far, by what is known about them.
@@ -73,41 +79,56 @@ impl Causes {
             None => CauseKind::NotLookedUp,
         };
         let entries = self.0.entry(kind).or_default();
-        entries.push(Entry { id, group, failure });
+        entries.push(Entry {
+            id,
+            group,
+            failure,
+            unlisted: 0,
+        });
     }
 
-    /// Adds a message from the failure log.
-    pub(super) fn add_logged(&mut self, message: FailedMessages) {
-        let id = message.transport_message_id.unwrap_or_default();
-        let failure = Some(LastFailure {
-            transport_message_id: id.clone(),
-            source: message.source,
-            message_id: message.message_id,
-            outcome: message.outcome,
-            error: message.error.chars().take(500).collect(),
-            first_at: message.first_at,
-            last_at: message.last_at,
-            fingerprint: None,
+    /// Takes messages from the failure log. The first message of each pattern also stands for those
+    /// with that pattern that are not in `messages`.
+    pub(super) fn from_log(messages: &[UnprocessedMessage]) -> Self {
+        let mut unlisted = HashMap::new();
+        for message in messages {
+            *unlisted
+                .entry(message.pattern)
+                .or_insert(message.pattern_count) -= 1;
+        }
+        let entries = messages.iter().map(|message| Entry {
+            id: message.failure.transport_message_id.clone(),
+            group: message.group_id.clone(),
+            failure: Some(message.failure.clone()),
+            unlisted: unlisted.remove(&message.pattern).unwrap_or_default(),
         });
-        let group = message.group_id;
-        let entries = self.0.entry(CauseKind::Failed).or_default();
-        entries.push(Entry { id, group, failure });
+        Self(BTreeMap::from([(CauseKind::Failed, entries.collect())]))
     }
 
     /// Returns the causes, starting with the most common error. `unread` is the number of messages
     /// that a FIFO queue did not return.
     pub(super) fn finish(mut self, unread: u64) -> Vec<Cause> {
         let failed = self.0.remove(&CauseKind::Failed).unwrap_or_default();
-        let failures = failed.iter().flat_map(|entry| &entry.failure);
-        let errors = Vec::from_iter(failures.map(|failure| failure.error.as_str()));
-        let mut causes = Vec::new();
-        for reason in group_by_reason(&errors) {
-            let entries = reason.members.iter().map(|position| &failed[*position]);
-            causes.push(Cause {
-                reason: reason.text,
-                ..Cause::new(CauseKind::Failed, entries)
-            });
+        let mut by_outcome: BTreeMap<&str, Vec<(&Entry, &str)>> = BTreeMap::new();
+        for entry in &failed {
+            if let Some(LastFailure { outcome, error, .. }) = &entry.failure {
+                let same_outcome = by_outcome.entry(outcome.as_str()).or_default();
+                same_outcome.push((entry, error.as_str()));
+            }
         }
+        let mut causes = Vec::new();
+        for (outcome, failed) in by_outcome {
+            let errors = Vec::from_iter(failed.iter().map(|(_, error)| *error));
+            for reason in group_by_reason(&errors) {
+                let entries = reason.members.iter().map(|position| failed[*position].0);
+                causes.push(Cause {
+                    outcome: Some(outcome.to_owned()),
+                    reason: reason.text,
+                    ..Cause::new(CauseKind::Failed, entries)
+                });
+            }
+        }
+        causes.sort_by_key(|cause| Reverse(cause.count));
         causes.extend(self.0.iter().map(|(kind, all)| Cause::new(*kind, all)));
         causes.extend((unread > 0).then(|| Cause {
             count: unread,
@@ -124,14 +145,16 @@ impl Cause {
             reason: kind.description().to_owned(),
             ..Self::default()
         };
-        for Entry { id, group, failure } in entries {
-            cause.count += 1;
-            cause.message_ids.push(id.clone());
-            if let Some(group) = group {
+        for entry in entries {
+            cause.count += 1 + entry.unlisted;
+            cause.message_ids.push(entry.id.clone());
+            if let Some(group) = &entry.group {
                 *cause.groups.entry(group.clone()).or_default() += 1;
             }
-            let Some(failure) = failure else { continue };
-            if cause.count == 1 {
+            let Some(failure) = &entry.failure else {
+                continue;
+            };
+            if cause.message_ids.len() == 1 {
                 cause.example_key.clone_from(&failure.message_id);
                 cause.example_error = Some(failure.error.clone());
             }

@@ -3,7 +3,7 @@
 //!
 //! None of this runs while a message is processed. Queries on the inbox's tables run in short
 //! transactions, generally with a statement timeout. To stay fast on large tables, they use an
-//! index or read a bounded number of rows.
+//! index or read a bounded number of rows. The exception is [`unprocessed()`].
 //!
 //! Only [`forget()`], [`change_parked`], [`resolve_call`], [`replace_result`], [`undo_call`] and [`accept_calls`]
 //! change data. Only [`examine()`] reads every schema version. Call [`start_session`] before the
@@ -30,6 +30,7 @@ mod sequences;
 mod session;
 mod sql;
 mod status;
+mod unprocessed;
 
 pub use by_id::ProcessedKey;
 pub use calls::{
@@ -56,6 +57,7 @@ pub use privileges::MissingPrivileges;
 pub use row_security::{CONDITIONAL_PRUNE_POLICY, NO_PRUNE_POLICY};
 pub use session::start_session;
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
+pub use unprocessed::{Unprocessed, UnprocessedFilter, UnprocessedMessage, unprocessed};
 // These exist for `inboxctl ui`, and are not stable.
 #[doc(hidden)]
 pub use {
@@ -141,9 +143,20 @@ pub(crate) async fn query_rows<T: DeserializeOwned>(
     sql: String,
     arguments: &Arguments,
 ) -> sqlx::Result<Vec<T>> {
+    query_rows_with_settings(connection, timeout, INDEX_ORDER_SETTINGS, sql, arguments).await
+}
+
+/// Like [`query_rows`], but with other SET LOCAL commands for the planner.
+async fn query_rows_with_settings<T: DeserializeOwned>(
+    connection: &mut PgConnection,
+    timeout: Duration,
+    settings: &str,
+    sql: String,
+    arguments: &Arguments,
+) -> sqlx::Result<Vec<T>> {
     let sql = format!(
         "SET LOCAL statement_timeout = {}; SET LOCAL timezone = 'UTC'; SET LOCAL datestyle = 'ISO, YMD'; \
-         {INDEX_ORDER_SETTINGS}; SELECT to_json(r)::text FROM ({}) AS r",
+         {settings}; SELECT to_json(r)::text FROM ({}) AS r",
         milliseconds(timeout),
         Template(sql).render(arguments)
     );

@@ -2,7 +2,7 @@
 
 mod report;
 
-pub(crate) use self::report::{OVERTAKEN, abbreviate, has_failed, print_causes};
+pub(crate) use self::report::{OVERTAKEN, abbreviate, has_failed, print_cause, print_causes};
 
 use self::report::print_text;
 use crate::call::{
@@ -50,7 +50,7 @@ For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis
 
 Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. With customer managed keys, you need kms:Decrypt on the DLQ's key, and kms:GenerateDataKey and kms:Decrypt on the queue's. A dry run does not test all of these.
 
-It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes, or for 20 if the DLQ has over 1,000 messages.
+It is always safe to run the command again. The exit code is 3 if SQS refuses a request, or if messages that you selected could not be read. Exit code 0 does not prove that the DLQ is empty, so a script should check `left` and `unseen` in the JSON. Ctrl-C stops the redrive, and makes the remaining messages visible again. After a second Ctrl-C, they stay hidden for five minutes, or for 20 after a dry run or if the DLQ has over 1,000 messages.
 
 To confirm that a redriven message was processed, pass its key to `inboxctl explain`. For the MessageIds that --only and --skip take, add --json to the dry run.
 
@@ -224,7 +224,6 @@ async fn confirm(
     if !yes && !input.skip.is_empty() && stdin().is_terminal() {
         let mut dry_run = input.clone();
         dry_run.dry_run = true;
-        dry_run.per_second = None;
         let progress = Progress::new("looking for the messages to skip");
         let interrupt = Some(interrupt::subscribe());
         let preview = run_until_done(&dry_run, keys, &interrupt, drop).await?;

@@ -73,7 +73,7 @@ pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
     if report.unseen > 0 && !report.finished {
         println!(
             "{:>6} more could not be read: they are in flight in another run, or SQS's count is \
-             out of date. Try again in five minutes.",
+             out of date. Try again in five minutes, or in 20 if a dry run was killed.",
             report.unseen
         );
     } else if report.unseen > 0 && !report.dry_run {
@@ -116,27 +116,23 @@ pub(crate) fn print_causes(causes: &[Cause], counts_max: usize) {
     others.iter().for_each(print);
 }
 
-fn print_cause(cause: &Cause, counts_max: usize) {
-    let label = if cause.kind == CauseKind::Failed {
-        "failed: "
-    } else {
-        ""
+/// Prints one cause with up to `counts_max` of its scopes and groups.
+pub(crate) fn print_cause(cause: &Cause, counts_max: usize) {
+    let reason = &cause.reason;
+    let title = match cause.kind == CauseKind::Failed {
+        true => format!("{}: {reason}", cause.outcome.as_deref().unwrap_or("failed")),
+        false => reason.clone(),
     };
-    println!(
-        "{:>6} {label}{}",
-        cause.count,
-        escape_for_terminal(&cause.reason)
-    );
+    println!("{:>6} {}", cause.count, escape_for_terminal(&title));
     if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
         print_counts("scopes", &cause.scopes, counts_max);
     }
     print_counts("groups", &cause.groups, counts_max);
-    if let Some((first, last)) = cause.first_at.as_ref().zip(cause.last_at.as_ref()) {
-        print_detail(&format!(
-            "from {} to {}",
-            format_time(first),
-            format_time(last)
-        ));
+    if let Some(last) = cause.last_at.as_deref().map(format_time) {
+        print_detail(&match &cause.first_at {
+            Some(first) => format!("from {} to {last}", format_time(first)),
+            None => format!("last failure at {last}"),
+        });
     }
     let example = match (&cause.example_key, cause.message_ids.first()) {
         (Some(key), Some(id)) if key != id => format!("example: {key} (MessageId {id})"),
