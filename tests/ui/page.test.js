@@ -5,55 +5,20 @@
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const { createServer } = require('node:http');
-const net = require('node:net');
 const { userInfo } = require('node:os');
-const { after, afterEach, before, test } = require('node:test');
-const { chromium } = require('playwright-core');
-const { ARN, SCRIPT, Shop, sqs, until } = require('./shop.js');
+const { after, before, test } = require('node:test');
+const { click, isLoaded, open, picture, requests, search, sees } = require('./browser.js');
+const { databaseProxy, sqsProxy } = require('./proxies.js');
+const { ARN, SCRIPT, Shop, until } = require('./shop.js');
 
-let shop, browser, full;
-/** What the open pages have thrown, and what they have fetched. */
-const [errors, requests] = [[], []];
+let shop, full;
 
 before(async () => {
   shop = await Shop.open();
   full = await shop.ui('--queue', 'orders=orders', '--show-body');
-  // The browser itself must not call anybody.
-  const args = ['--disable-quic', '--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
 });
 
-afterEach(async () => {
-  await Promise.all(browser.contexts().map((context) => context.close()));
-  assert.deepEqual(errors.splice(0), []);
-});
-
-after(async () => {
-  await browser?.close();
-  await shop?.close();
-});
-
-async function open(url, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1100, height: 720 }, timezoneId: 'Europe/Berlin', ...options });
-  context.setDefaultTimeout(60_000);
-  context.on('weberror', (it) => errors.push(it.error().stack));
-  context.on('console', (it) => /Content Security|Trusted/.test(it.text()) && errors.push(it.text()));
-  context.on('request', (it) => requests.push(it));
-  const page = await context.newPage();
-  await page.goto(url);
-  return page;
-}
-
-const sees = (where, text) => where.getByText(text).first().waitFor();
-const click = (where, name) => where.getByRole('button', { name }).first().click();
-const isLoaded = (page) => page.waitForFunction(() => document.querySelector('main h1') && !document.querySelector('[aria-busy]'));
-const picture = (page, name) => page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true });
-
-async function search(page, id) {
-  await page.getByRole('searchbox').fill(id);
-  await page.keyboard.press('Enter');
-  await page.getByRole('heading', { name: id }).waitFor();
-}
+after(() => shop?.close());
 
 test('Now has the counts of the database, of SQS and of CloudWatch, and updates by itself', async () => {
   const page = await open(full.url);
@@ -209,6 +174,7 @@ test('a dead letter is sent back with the keyboard alone, is booked once, and th
   assert.ok(full.log.some((line) => line.includes(`${userInfo().username} has done {"redrive"`) && line.includes(shop.deliveries['order-7'])), full.log);
   await page.keyboard.press('Enter');
   await sees(page, 'Processed by orders on');
+  await isLoaded(page);
   assert.match(await page.getByRole('list', { name: 'Timeline' }).innerText(), /Attempt 1 failed.*Attempt 2 failed.*Sent again.*Processed by.*Published/s);
   await picture(page, 'ui-message');
 });
@@ -259,44 +225,9 @@ test('a key is forgotten after a warning, and a parked record runs again', async
   await sees(await open(`${full.url}#/message/0:4:1`), 'has not arrived for over an hour');
 });
 
-/** Creates a queue, and lets SQS move one message for each body to the DLQ. Returns their MessageIds. */
-async function failingQueue(name, dlq, bodies) {
-  await sqs('CreateQueue', { QueueName: dlq });
-  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `${ARN}:${dlq}`, maxReceiveCount: 1 });
-  const { QueueUrl } = await sqs('CreateQueue', { QueueName: name, Attributes: { RedrivePolicy } });
-  const ids = [];
-  for (const MessageBody of bodies) ids.push((await sqs('SendMessage', { QueueUrl, MessageBody })).MessageId);
-  await until('they are in the DLQ', async () => {
-    await sqs('ReceiveMessage', { QueueUrl, MaxNumberOfMessages: 10, VisibilityTimeout: 0 });
-    return (await shop.count(QueueUrl)) === 0;
-  });
-  return ids;
-}
-
-const logFailure = (consumer, key, messageId, error, minutesAgo = 0) =>
-  shop.sql(
-    `INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, error, receive_count, failed_at)
-     VALUES ($1, $2, $3, $4, 'failed', $5, 1, now() - $6 * interval '1 minute')`,
-    [consumer, key && 'shop', key, messageId, error, minutesAgo],
-  );
-
-/** Starts a proxy for the emulator that refuses every send. Returns the variables that select it. */
-async function refusingSqs(t) {
-  const proxy = createServer(async (request, response) => {
-    const { authorization, 'content-type': type, 'x-amz-target': target } = request.headers;
-    const body = Buffer.concat(await request.toArray());
-    if (target === 'AmazonSQS.SendMessageBatch') return response.writeHead(400).end('{"__type": "AccessDenied", "message": "not today"}');
-    const headers = { authorization, 'content-type': type, 'x-amz-target': target };
-    response.end(await (await fetch(process.env.AWS_ENDPOINT_URL, { method: 'POST', headers, body })).text());
-  }).listen(0, '127.0.0.1');
-  t.after(() => proxy.close().closeAllConnections());
-  await once(proxy, 'listening');
-  return { AWS_ENDPOINT_URL_SQS: `http://127.0.0.1:${proxy.address().port}` };
-}
-
 test('a redrive that SQS refuses is headed as failed, with the error first and no MessageIds', async (t) => {
-  await failingQueue('refunds', 'refunds-dead', ['a', 'b']);
-  const variables = await refusingSqs(t);
+  await shop.failingQueue('refunds', 'refunds-dead', ['a', 'b']);
+  const { variables } = await sqsProxy(t, () => false);
   const page = await open(`${(await shop.uiWith(variables, '--queue', 'refunds=refunds')).url}#/failures`);
   await click(page, 'Send 2 back…');
   await click(page, 'Send 2 messages back');
@@ -307,10 +238,10 @@ test('a redrive that SQS refuses is headed as failed, with the error first and n
 });
 
 test('consumers that share a DLQ have their own counts, the ones in trouble come first, and an empty DLQ is not read', async () => {
-  await failingQueue('calm', 'calm-dead', []);
-  await failingQueue('mails', 'shared-dead', Array(4).fill('mails'));
-  await failingQueue('texts', 'shared-dead', ['texts']);
-  await logFailure('texts', 'text-1', 'm-1', 'no signal');
+  await shop.failingQueue('calm', 'calm-dead', []);
+  await shop.failingQueue('mails', 'shared-dead', Array(4).fill('mails'));
+  await shop.failingQueue('texts', 'shared-dead', ['texts']);
+  await shop.logFailure('texts', 'text-1', 'm-1', 'no signal');
   const { url } = await shop.ui(...['calm', 'mails', 'texts'].flatMap((name) => ['--queue', `${name}=${name}`]));
   requests.length = 0;
   const page = await open(`${url}#/failures`);
@@ -326,8 +257,8 @@ test('consumers that share a DLQ have their own counts, the ones in trouble come
 });
 
 test('both copies of a message are under their reason and in its story', async () => {
-  const ids = await failingQueue('returns', 'returns-dead', ['return-1 once', 'return-1 again']);
-  for (const id of ids) await logFailure('returns', 'return-1', id, 'the label is unreadable');
+  const ids = await shop.failingQueue('returns', 'returns-dead', ['return-1 once', 'return-1 again']);
+  for (const id of ids) await shop.logFailure('returns', 'return-1', id, 'the label is unreadable');
   const page = await open(`${(await shop.ui('--queue', 'returns=returns', '--show-body')).url}#/failures`);
   await page.getByRole('heading', { name: '2 messages: the label is unreadable' }).waitFor();
   await search(page, ids[0]);
@@ -338,10 +269,10 @@ test('both copies of a message are under their reason and in its story', async (
 });
 
 test('reasons are grouped as in the dry run, without processed messages, and a redriven message without a key counts once', async () => {
-  for (const fruit of ['apple', 'pear', 'plum', 'fig']) await logFailure('fruit', fruit, fruit, `we sell no ${fruit} here`);
+  for (const fruit of ['apple', 'pear', 'plum', 'fig']) await shop.logFailure('fruit', fruit, fruit, `we sell no ${fruit} here`);
   await shop.sql("INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) VALUES ('fruit', 'shop', 'fig', '')");
-  for (const minutes of [30, 20, 10]) await logFailure('fruit', null, `copy-${minutes}`, 'the body has no id', minutes);
-  for (const id of ['first', 'second']) for (const minutes of [9, 8]) await logFailure('fruit', null, id, 'not JSON', minutes);
+  for (const minutes of [30, 20, 10]) await shop.logFailure('fruit', null, `copy-${minutes}`, 'the body has no id', minutes);
+  for (const id of ['first', 'second']) for (const minutes of [9, 8]) await shop.logFailure('fruit', null, id, 'not JSON', minutes);
   const page = await open(`${full.url}#/failures`);
   await isLoaded(page);
   assert.deepEqual((await page.getByRole('heading', { name: 'of fruit' }).allInnerTexts()).sort(), [
@@ -364,38 +295,21 @@ test('outbox messages that nothing has tried to send are listed with advice, and
 });
 
 test('Now says when it has paused or the database hangs, and recovers, and the DLQ says when the database is down', async (t) => {
-  const url = new URL(shop.env.DATABASE_URL);
-  const server = { host: url.hostname, port: url.port };
-  let hangs = false;
-  const sockets = [];
-  const proxy = net.createServer((client) => {
-    const database = net.connect(server);
-    for (const socket of [client, database]) sockets.push(socket.on('error', () => {}));
-    // Each command's session begins with this setting, after its login.
-    let isStuck = false;
-    client.on('data', (bytes) => (isStuck ||= hangs && bytes.includes('SET default_transaction_isolation')) || database.write(bytes));
-    client.on('close', () => database.destroy());
-    database.pipe(client);
-  }).listen(0, '127.0.0.1');
-  const stop = () => (proxy.close(), sockets.forEach((socket) => socket.destroy()));
-  t.after(stop);
-  await once(proxy, 'listening');
-  url.host = `127.0.0.1:${proxy.address().port}`;
-  url.searchParams.set('sslmode', 'disable');
-  const page = await open((await shop.uiWith({ DATABASE_URL: url.href }, '--queue', 'orders=orders')).url);
+  const proxy = await databaseProxy(t, shop.env.DATABASE_URL);
+  const page = await open((await shop.uiWith(proxy.variables, '--queue', 'orders=orders')).url);
   await sees(page, 'What the doctor said');
 
   await page.getByRole('heading', { name: 'Now' }).selectText();
   await sees(page, 'updates are paused');
-  hangs = true;
+  proxy.state = 'hanging';
   await page.evaluate(() => window.getSelection().removeAllRanges());
   await sees(page, 'a request is still waiting');
-  hangs = false;
-  await logFailure('newcomer', 'n-1', 'n-1', 'no');
+  proxy.state = 'up';
+  await shop.logFailure('newcomer', 'n-1', 'n-1', 'no');
   await page.getByRole('heading', { name: 'newcomer' }).waitFor();
   await page.getByText('may be out of date').first().waitFor({ state: 'hidden' });
 
-  stop();
+  proxy.stop();
   await page.getByRole('link', { name: 'Failures and DLQ messages' }).click();
   await page.getByRole('heading', { name: 'the reason could not be read' }).waitFor();
   await sees(page, 'Their reasons could not be read: this machine cannot reach the database');

@@ -45,10 +45,12 @@ async function until(what, isTrue) {
 class Shop {
   processes = [];
 
-  static async open() {
+  /** An empty shop has only its tables. */
+  static async open({ isEmpty = false } = {}) {
     const shop = new Shop();
     try {
       await shop.makeTables();
+      if (isEmpty) return shop;
       await shop.makeTrouble();
       await shop.makeHistory();
     } catch (error) {
@@ -71,21 +73,17 @@ class Shop {
     await this.database.connect();
     // No unique index, so that a second booking would show.
     await this.sql("CREATE TABLE orders (id text, price int); CREATE TABLE prices (item text, price int); INSERT INTO prices VALUES ('tea', 4)");
+    await sqs('CreateQueue', { QueueName: 'parcels' });
   }
 
   /** Order 6 and the script are booked. The others are dead letters. */
   async makeTrouble() {
-    await sqs('CreateQueue', { QueueName: 'parcels' });
-    this.dead = (await sqs('CreateQueue', { QueueName: 'orders-dead', Attributes: { MessageRetentionPeriod: '1209600' } })).QueueUrl;
-    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `${ARN}:orders-dead`, maxReceiveCount: 2 });
-    this.queue = (await sqs('CreateQueue', { QueueName: 'orders', Attributes: { RedrivePolicy, VisibilityTimeout: '1' } })).QueueUrl;
+    Object.assign(this, await this.makeQueue('orders', 'orders-dead', 2));
     this.deliveries = {};
     for (const [id, item] of [['order-6', 'tea'], ['order-7', 'A-107'], ['order-8', 'A-108'], [SCRIPT, 'tea'], ['order-9', SCRIPT]]) {
       this.deliveries[id] = await this.send(id, item);
     }
-    const settings = { LAMBDA_INBOX_QUEUE_URL: this.queue, LAMBDA_INBOX_FAILURE_LOG: 'on', LAMBDA_INBOX_RETRY_PAUSE_MAX_S: '1' };
-    const consumer = spawn(`${PROGRAMS}/examples/ui_shop`, [], { env: { ...this.env, ...settings }, stdio: 'ignore' });
-    this.processes.push(consumer);
+    this.startConsumer('orders', this.queue, true);
     await until('there are three dead letters', async () => (await this.count(this.dead)) === 3);
     await until('the outbox is sent', async () => (await this.sql("SELECT FROM lambda_inbox.outbox WHERE status = 'sent'")).length === 2);
   }
@@ -102,6 +100,47 @@ class Shop {
     await putMetric('lambda-inbox', 'lambda_inbox.inbox.duplicates', ['function_name', 'shop-orders'], [1, 0, 0, 4, 2, 0, 0, 0, 1, 0, 3, 0]);
     await putMetric('AWS/SQS', 'ApproximateNumberOfMessagesVisible', ['QueueName', 'orders'], [0, 40, 310, 520, 480, 390, 300, 210, 130, 60, 10, 0]);
     await putMetric('AWS/SQS', 'ApproximateAgeOfOldestMessage', ['QueueName', 'orders'], [0, 30, 90, 150, 180, 170, 150, 120, 80, 50, 20, 0]);
+  }
+
+  /** Returns the URLs of a new queue and its DLQ. */
+  async makeQueue(name, dlq, maxReceiveCount) {
+    const dead = (await sqs('CreateQueue', { QueueName: dlq, Attributes: { MessageRetentionPeriod: '1209600' } })).QueueUrl;
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `${ARN}:${dlq}`, maxReceiveCount });
+    const queue = (await sqs('CreateQueue', { QueueName: name, Attributes: { RedrivePolicy, VisibilityTimeout: '1' } })).QueueUrl;
+    return { queue, dead };
+  }
+
+  startConsumer(name, queue, logsFailures) {
+    const settings = { LAMBDA_INBOX_QUEUE_URL: queue, LAMBDA_INBOX_FAILURE_LOG: logsFailures ? 'on' : 'off', LAMBDA_INBOX_POISON_RETRY_S: '1' };
+    const consumer = spawn(`${PROGRAMS}/examples/ui_shop`, [name], { env: { ...this.env, ...settings }, stdio: 'ignore' });
+    this.processes.push(consumer);
+    return consumer;
+  }
+
+  /** Creates a queue, and lets SQS move one message for each body to the DLQ. Returns their MessageIds. */
+  async failingQueue(name, dlq, bodies) {
+    const { queue } = await this.makeQueue(name, dlq, 1);
+    const ids = [];
+    for (const MessageBody of bodies) ids.push((await sqs('SendMessage', { QueueUrl: queue, MessageBody })).MessageId);
+    await this.failAll(name);
+    return ids;
+  }
+
+  /** Receives a queue's messages until they are in its DLQ, as a consumer that crashes would. */
+  async failAll(QueueName) {
+    const { QueueUrl } = await sqs('GetQueueUrl', { QueueName });
+    await until('they are in the DLQ', async () => {
+      await sqs('ReceiveMessage', { QueueUrl, MaxNumberOfMessages: 10, VisibilityTimeout: 0 });
+      return (await this.count(QueueUrl)) === 0;
+    });
+  }
+
+  logFailure(consumer, key, messageId, error, minutesAgo = 0) {
+    return this.sql(
+      `INSERT INTO lambda_inbox.inbox_failure (consumer, source, message_id, transport_message_id, outcome, error, receive_count, failed_at)
+       VALUES ($1, $2, $3, $4, 'failed', $5, 1, now() - $6 * interval '1 minute')`,
+      [consumer, key && 'shop', key, messageId, error, minutesAgo],
+    );
   }
 
   async send(id, item) {

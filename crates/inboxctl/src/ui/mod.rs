@@ -1,6 +1,7 @@
 //! `inboxctl ui`: a local web page that runs the same queries and actions as the commands.
 
 mod actions;
+mod advice;
 mod aws;
 mod queries;
 mod server;
@@ -156,7 +157,10 @@ impl App {
     /// Prints a warning if the database is unreachable, and for each problem with a `--queue`
     /// option. The server is already running during these checks.
     async fn print_warnings(&self) {
-        let warn = |text: String| eprintln!("warning: {}", escape_for_terminal(&text));
+        let warn = |text: String| {
+            let text = advice::for_page(&self.common, &text);
+            eprintln!("warning: {}", escape_for_terminal(&text));
+        };
         let status = self.common.call(&StatusRequest {}).await;
         let status = status.map_err(|error| warn(chain(&*error))).ok();
         for (consumer, queue) in &self.options.queue {

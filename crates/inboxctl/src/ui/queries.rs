@@ -1,12 +1,13 @@
 //! The UI's read-only queries.
 
-use super::{App, aws, value_for};
+use super::{App, advice, aws, value_for};
 use crate::call::Error;
 use crate::commands::parked::decode_base64;
 use crate::doctor::Doctor;
 use lambda_inbox::address::Address;
 use lambda_inbox_connect::chain;
-use lambda_inbox_functions::explain::{Queues, list, story};
+use lambda_inbox_functions::calls::CallsCommand;
+use lambda_inbox_functions::explain::{Queues, list, search_queues};
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, StatusRequest};
 use lambda_inbox_functions::overview::Overview;
 use lambda_inbox_functions::parked::{List, ParkedCommand, ParkedSummaryRequest, Show};
@@ -14,12 +15,19 @@ use lambda_inbox_functions::reasons::group_by_reason;
 use lambda_inbox_store::inspect::Bars;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// The maximum number of failed messages that the UI loads and groups. The limit is needed because
 /// a Lambda response cannot exceed 6 MB, and each error message can have 2,000 characters.
 const FAILURES_MAX: u32 = 2_000;
+
+/// The most calls that `inboxctl calls` can list.
+const CALLS_MAX: u32 = 10_000;
+
+/// The commands that the page suggests in its own text.
+const SUGGESTED_COMMANDS: [&str; 3] = ["calls", "parked", "relay"];
 
 /// A query from the browser. The variant names are part of the HTTP API, where "letter" means a
 /// message in the dead-letter queue (DLQ).
@@ -32,6 +40,8 @@ pub(super) enum Question {
     Doctor,
     Overview(Overview),
     Explain(Explain),
+    /// The calls of `once` that block a message, or may still be running.
+    Calls,
     Failures,
     /// These errors, grouped as in the dry run.
     Reasons(Vec<String>),
@@ -54,10 +64,10 @@ pub(super) enum Question {
     Letters {
         consumer: String,
     },
-    /// The result of searching a consumer's DLQ for one message.
+    /// The result of searching a consumer's DLQ for one message, by any of its keys and MessageIds.
     Letter {
         consumer: String,
-        id: String,
+        ids: Vec<String>,
     },
     /// The body of a message in the DLQ.
     LetterBody {
@@ -95,6 +105,11 @@ impl Question {
             Self::Doctor => doctor(app).await?,
             Self::Overview(command) => common.call(&command).await?,
             Self::Explain(command) => json!(common.call(&command).await?),
+            Self::Calls => {
+                let mut command = CallsCommand::default();
+                command.limit = Some(CALLS_MAX);
+                json!(common.call(&command).await?)
+            }
             Self::Failures => {
                 let command = FailuresRequest {
                     limit: Some(FAILURES_MAX),
@@ -130,11 +145,10 @@ impl Question {
                 let (letters, read) = list(dlq, queue.name()).await?;
                 json!({ "letters": letters, "read": read })
             }
-            Self::Letter { consumer, id } => json!(search_dlq(app, consumer, id, false).await?),
+            Self::Letter { consumer, ids } => json!(search_dlq(app, &consumer, &ids, false).await?),
             Self::LetterBody { consumer, id } => {
-                let found = search_dlq(app, consumer, id.clone(), true).await?;
-                let mut copies = found.letter.into_iter().chain(found.other_letters);
-                let message = copies.find(|message| message.message_id == id);
+                let found = search_dlq(app, &consumer, std::slice::from_ref(&id), true).await?;
+                let message = found.letter.filter(|message| message.message_id == id);
                 let body = message.and_then(|message| message.body);
                 json!(body.ok_or("the DLQ message was not found: it is gone or in flight")?)
             }
@@ -147,7 +161,10 @@ fn setup(app: &App) -> Value {
     let names = |option: &[(String, String)]| {
         Vec::from_iter(option.iter().map(|(consumer, _)| consumer.clone()))
     };
+    let commands = SUGGESTED_COMMANDS
+        .map(|name| (name, app.common.with_function(&format!("inboxctl {name}"))));
     json!({
+        "commands": BTreeMap::from(commands),
         "name": app.data_source_name(),
         "is_read_only": options.read_only,
         "shows_body": options.show_body,
@@ -157,7 +174,7 @@ fn setup(app: &App) -> Value {
 }
 
 /// Runs the doctor on the functions and queues in the options. If that fails, it checks only the
-/// database, and adds the error to the report as `aws_error`.
+/// database. The report's `errors` say which checks could not run.
 async fn doctor(app: &App) -> Result<Value, Error> {
     let full_report = async {
         let functions = &app.options.consumer_function;
@@ -172,42 +189,35 @@ async fn doctor(app: &App) -> Result<Value, Error> {
         }
         Doctor::new(names).report(&app.common).await
     };
-    Ok(match full_report.await {
-        Ok((report, _)) => json!(report),
+    let report = match full_report.await {
+        Ok((report, _)) => report,
         Err(error) => {
-            let (report, _) = Doctor::default().report(&app.common).await?;
-            let mut report = json!(report);
-            report["aws_error"] = chain(&*error).into();
+            let (mut report, _) = Doctor::default().report(&app.common).await?;
+            report.failed_requests.push(chain(&*error));
             report
         }
-    })
+    };
+    let for_page = |lines: &[String]| {
+        Vec::from_iter(lines.iter().map(|line| advice::for_page(&app.common, line)))
+    };
+    Ok(json!({
+        "findings": report.findings,
+        "not_checked": for_page(&report.not_checked),
+        "errors": for_page(&report.failed_requests),
+    }))
 }
 
-/// Searches a consumer's DLQ for a message.
+/// Searches a consumer's DLQ for the messages that have or mention one of `ids`.
 async fn search_dlq(
     app: &App,
-    consumer: String,
-    id: String,
+    consumer: &str,
+    ids: &[String],
     with_body: bool,
 ) -> Result<Queues, Error> {
-    let (queue, _) = aws::ConsumerQueues::find(app, &consumer)
+    let (queue, _) = aws::ConsumerQueues::find(app, consumer)
         .await?
         .into_readable()?;
-    let consumer = Some(consumer);
-    let seconds = Some(1);
-    let query = async |command: &Explain| app.common.call(command).await;
+    let ids = ids.iter().map(String::as_str).collect();
     let _guard = app.dlq_lock.lock().await;
-    let story = story(
-        Explain {
-            id,
-            consumer,
-            seconds,
-        },
-        query,
-        Some(&queue),
-        with_body,
-        drop,
-    )
-    .await?;
-    Ok(story.queue.unwrap_or_default())
+    Box::pin(search_queues(&queue, ids, with_body, drop)).await
 }

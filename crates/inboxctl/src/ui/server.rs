@@ -3,9 +3,9 @@
 //! The static files contain no data and need no token, so a link without the token can be shared.
 //! All data goes through `POST /api`, which requires the token.
 
-use super::App;
 use super::actions::Action;
 use super::queries::Question;
+use super::{App, advice};
 use crate::call::Error;
 use axum::Router;
 use axum::body::Bytes;
@@ -27,7 +27,7 @@ macro_rules! files {
     ($($name:literal),+) => { [$(($name, include_str!(concat!("page/", $name)))),+] };
 }
 
-const FILES: [(&str, &str); 15] = files!(
+const FILES: [(&str, &str); 19] = files!(
     "index.html",
     "page.css",
     "icon.svg",
@@ -38,7 +38,11 @@ const FILES: [(&str, &str); 15] = files!(
     "action.mjs",
     "chart.mjs",
     "now.mjs",
+    "doctor.mjs",
     "message.mjs",
+    "search.mjs",
+    "calls.mjs",
+    "dlq.mjs",
     "examples.mjs",
     "story.mjs",
     "failures.mjs",
@@ -169,11 +173,15 @@ async fn api(
     }
     // Run the request on its own thread, which continues if the browser disconnects. Otherwise an
     // action could stop halfway, or DLQ messages could be left invisible.
-    let work = move || Handle::current().block_on(dispatch(&state.0, request));
+    let shared = Arc::clone(app);
+    let work = move || Handle::current().block_on(dispatch(&shared, request));
     let result = tokio::task::spawn_blocking(work).await;
     match result.unwrap_or_else(|panic| Err(panic.into())) {
         Ok(body) => json_response(StatusCode::OK, &body),
-        Err(error) => error_response(StatusCode::BAD_GATEWAY, &chain(&*error)),
+        Err(error) => {
+            let message = advice::for_page(&app.common, &chain(&*error));
+            error_response(StatusCode::BAD_GATEWAY, &message)
+        }
     }
 }
 

@@ -118,7 +118,7 @@ async fn only_the_page_itself_is_answered_and_only_with_its_token() {
     let response = good().header("origin", &ui.origin).send().await.unwrap();
     assert_eq!(
         response.json::<Value>().await.unwrap(),
-        json!(["1 key forgotten."])
+        json!({ "facts": ["1 key forgotten."], "has_changed": true })
     );
     assert_eq!(world.keys().await, 0);
 }
@@ -274,7 +274,7 @@ async fn letters_of_a_fifo_queue_go_back_all_together_and_only_under_a_key_that_
         ),
         (
             "shop=other",
-            json!({ "ask": { "letter": { "consumer": "shop", "id": "m-2" } } }),
+            json!({ "ask": { "letter": { "consumer": "shop", "ids": ["m-2"] } } }),
             r#""letter":null"#,
         ),
     ] {

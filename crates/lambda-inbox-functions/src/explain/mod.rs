@@ -77,7 +77,13 @@ pub async fn story(
         command.id.clone_from(&message.message_id);
         let by_message_id = query_database(&command).await?;
         if !by_message_id.keys.is_empty() || !by_message_id.failures.is_empty() {
-            database = by_message_id;
+            // A message without a key has its earlier attempts only under its earlier MessageId.
+            let mut earlier = std::mem::replace(&mut database, by_message_id).failures;
+            earlier.retain(|failure| !database.failures.contains(failure));
+            database.failures.extend(earlier);
+            database
+                .failures
+                .sort_by(|a, b| b.failed_at.cmp(&a.failed_at));
         }
     }
     Ok(Story { database, queue })

@@ -51,6 +51,9 @@ pub struct Queues {
 #[derive(Debug, Serialize)]
 pub struct Letter {
     pub message_id: String,
+    /// The ids that a redrive preserves: the outbox id, and the message's first MessageId.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub original_ids: Vec<String>,
     /// Whether this is definitely the requested message, because the id matches its MessageId, its
     /// outbox id, or the original MessageId in its redrive stamp (an attribute that a redrive
     /// adds). If not, the id merely appears in its body or attributes.
@@ -109,6 +112,7 @@ pub async fn search_queues(
         )
     });
     let mut letters = messages.into_iter().map(|message| Letter {
+        original_ids: original_ids(&message).map(str::to_owned).collect(),
         is_certain: is_same_message(&ids, &message),
         receives: system_attribute(&message, &Name::ApproximateReceiveCount)
             .and_then(|count| count.parse().ok())
@@ -178,15 +182,17 @@ fn is_only_match(ids: &HashSet<&str>, message: &Message) -> bool {
 /// Returns whether one of `ids` is the message's MessageId, its outbox id or the original MessageId
 /// in its redrive stamp.
 fn is_same_message(ids: &HashSet<&str>, message: &Message) -> bool {
-    let attributes = message.message_attributes.iter().flatten();
-    let inbox_ids = attributes
-        .filter(|(name, _)| [OUTBOX_ID_ATTRIBUTE, STAMP_ATTRIBUTE].contains(&name.as_str()));
-    let inbox_ids = inbox_ids.filter_map(|(_, value)| value.string_value.as_deref());
-    // The stamp has the format `v1;<original MessageId>;<original SentTimestamp>`.
-    let inbox_ids = inbox_ids.flat_map(|text| text.split(';'));
-    inbox_ids
+    original_ids(message)
         .chain(message.message_id.as_deref())
         .any(|id| ids.iter().any(|known| stored_id(known) == stored_id(id)))
+}
+
+/// Returns the message's outbox id and the MessageId in its redrive stamp, if it has them.
+fn original_ids(message: &Message) -> impl Iterator<Item = &str> {
+    let attribute = |name: &str| message.message_attributes()?.get(name)?.string_value();
+    // The stamp has the format `v1;<original MessageId>;<original SentTimestamp>`.
+    let stamped = attribute(STAMP_ATTRIBUTE).and_then(|stamp| stamp.split(';').nth(1));
+    attribute(OUTBOX_ID_ATTRIBUTE).into_iter().chain(stamped)
 }
 
 /// Returns whether one of `ids` occurs in the message's MessageId, attributes or body. The

@@ -5,7 +5,8 @@ import { grouped } from './words.mjs';
 /**
  * @typedef {{exactly?: number, at_least?: number, about?: number}} Count
  * @typedef {{first: number, seconds: number, count: number}} Bars
- * @typedef {{name: string, is_read_only: boolean, shows_body: boolean, with_queue: string[], with_function: string[]}} Setup
+ * @typedef {{name: string, is_read_only: boolean, shows_body: boolean, with_queue: string[], with_function: string[],
+ *   commands: Record<'calls' | 'parked' | 'relay', string>}} Setup `commands` have the options that reach this page's database.
  * @typedef {{consumer: string, source: string, message_id: string, transport_message_id: string, sent_at: string?,
  *   processed_at: string, status: string, layout: string}} Key
  * @typedef {{consumer: string, source: string?, message_id: string?, transport_message_id: string?, outcome: string, error: string}} Failure
@@ -14,24 +15,26 @@ import { grouped } from './words.mjs';
  * @typedef {{messages: Failed[], has_more: boolean, is_failure_log_used: boolean}} Failures
  * @typedef {{id: string, destination: string, status: string, published_at: string, due_at: string, done_at: string?, error: string?}} Fate
  * @typedef {{messages: Fate[], is_alone: boolean, is_cut: boolean}} Published
- * @typedef {{consumer: string, name: string, id: string, attempt: string, started_at: string, outcome: string}} Call
+ * @typedef {{consumer: string, message_source: string, name: string, id: string, attempt: string, started_at: string, outcome: string}} Call
+ * @typedef {{consumer: string, name: string, id: string, attempt: string, running_until: string?, message_id: string?,
+ *   reason: string?}} BlockingCall
  * @typedef {{id: string, keys: Key[], failures: Try[], calls: Call[]?, outbox: Fate?, is_failure_log_used: boolean,
  *   keys_searched_back_to: string?, failures_searched_back_to: string?}} Explanation
  * @typedef {{id: string, consumer: string, status: string, source: string, message_id: string?, key: string?, reason: string,
  *   failures: number, first_failed_at: string, last_failed_at: string, is_abandoned: boolean}} ParkedRecord
- * @typedef {{now: string, counts: {status: string, count: Count}[], records: ParkedRecord[], has_more: boolean}} Parked
+ * @typedef {{now: string, counts: {consumer: string, status: string, count: Count}[], records: ParkedRecord[], has_more: boolean}} Parked
  * @typedef {{now: string, consumers: {consumer: string, newest_at: string}[], failures: {consumer: string, count: number}[],
  *   is_failure_log_used: boolean, outbox: {waiting: Count, parked: Count, oldest_at: string?}}} Status
  * @typedef {Record<'booked' | 'booked_by_time' | 'failed', Record<string, Count[]>>} Activity
  * @typedef {Record<string, (number | null)[]>} Metrics
  * @typedef {{name: string, is_fifo: boolean, waiting: number, hidden: number, dead: {name: string, count: number}?}} Queue
  * @typedef {{message_id: string, sent_at: number?}} Letter
- * @typedef {{message_id: string, is_certain: boolean}} Match
+ * @typedef {{message_id: string, original_ids?: string[], is_certain: boolean}} Match
  * @typedef {{letters_unseen?: number, letter?: Match?, other_letters?: Match[]}} Sought
  * @typedef {{id: string, destination: string, group: string?, status: string, error: string, behind: number}} Unsent
  * @typedef {{destination: string, waiting: number, parked: number, oldest_at: string}} Destination
  * @typedef {{findings: {severity: string, code: string, subject: string, seen: string, why: string, fix: string}[], not_checked: string[],
- *   aws_error?: string}} Report
+ *   errors: string[]}} Report
  */
 
 // The token leaves the address at once, so the address can be shared. Other tabs of this browser find it in the storage.
@@ -84,4 +87,11 @@ export async function byReason(items, kind, error) {
 }
 
 /** Is filled before the first view. @type {Setup} */
-export const setup = { name: '', is_read_only: true, shows_body: false, with_queue: [], with_function: [] };
+export const setup = {
+  name: '',
+  is_read_only: true,
+  shows_body: false,
+  with_queue: [],
+  with_function: [],
+  commands: { calls: '', parked: '', relay: '' },
+};

@@ -54,6 +54,9 @@ export const sign = (tone) => h('span', { class: `sign ${tone}`, 'aria-hidden': 
 /** @param {Tone | ''} tone @param {Children} children */
 export const card = (tone, ...children) => h('div', { class: `card ${tone}` }, children);
 
+/** A card that answers what has happened to a message. @param {Tone} tone @param {Children} title @param {Children} children */
+export const verdict = (tone, title, ...children) => h('div', { class: `card verdict ${tone}` }, h('h2', {}, sign(tone), title), children);
+
 /** It stays open if its view is drawn again with the same `name`. @param {string} name @param {Child} summary @param {Children} children */
 export const details = (name, summary, ...children) => h('details', { 'data-name': name }, h('summary', {}, summary), children);
 
@@ -90,10 +93,10 @@ export function later(text, what, content) {
 
 /**
  * Does `work` now, and again after each pause for as long as `box` is on the page. It rests while nobody looks, or while
- * somebody selects text or answers a question. A notice says so if it rests, or if `work` takes longer than a pause.
+ * somebody selects text or answers a question. A notice says so if it rests, or if `work` takes longer than `patience` seconds.
  * @param {Element} box @param {number} seconds @param {() => Promise<unknown>} work
  */
-export async function repeat(box, seconds, work) {
+export async function repeat(box, seconds, work, patience = seconds) {
   const isResting = () => document.hidden || getSelection()?.type === 'Range' || document.querySelector('dialog[open]');
   const pause = (/** @type {number} */ time) => new Promise((resolve) => setTimeout(resolve, time * 1000));
   const notice = h('p', { class: 'card bad stale', role: 'status' });
@@ -102,7 +105,7 @@ export async function repeat(box, seconds, work) {
     box.before(notice);
   };
   do {
-    const timer = setTimeout(warn, seconds * 1000, 'a request is still waiting for its response');
+    const timer = setTimeout(warn, patience * 1000, 'a request is still waiting for its response');
     await work();
     clearTimeout(timer);
     notice.remove();

@@ -92,7 +92,7 @@ async function parkedRecords() {
       details(last.id, 'Which ones', table(['Record', 'Source', 'Last attempt', ''], rows)),
     );
   });
-  return [h('h2', {}, 'Stream and broker records'), groups, has_more && quiet('These are the oldest 100. To see more, run `inboxctl parked list` with a higher --limit.')];
+  return [h('h2', {}, 'Stream and broker records'), groups, has_more && quiet('These are the oldest 100. To see more, run ', code(`${setup.commands.parked} list`), ' with a higher --limit.')];
 }
 
 /** The DLQs are read one at a time, so the fullest comes first. */

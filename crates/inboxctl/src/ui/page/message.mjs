@@ -1,29 +1,43 @@
 // The view "A message": the answer first, then the story.
 
-import { actionButton, bodyButton, noBodies, outboxButtons, parkedButtons, redriveButton } from './action.mjs';
-import { ask, setup, tryToAsk } from './api.mjs';
-import { button, card, code, details, draw, h, later, link, lookAgain, p, problem, quiet, row, sign } from './dom.mjs';
+import { actionButton, bodyButton, outboxButtons, parkedButtons } from './action.mjs';
+import { setup } from './api.mjs';
+import { callCards, callList } from './calls.mjs';
+import { searchDlq } from './dlq.mjs';
+import { button, card, code, details, draw, h, later, lookAgain, p, problem, quiet, row, verdict } from './dom.mjs';
 import { askedInstead, examples } from './examples.mjs';
+import { findStory, placeOf, processedAt } from './search.mjs';
 import { outboxFate, recordFate, timeline } from './story.mjs';
 import { NO_LOG, OUTCOMES, counted, grouped, nameOf, when } from './words.mjs';
 
 /**
- * @import {Explanation, Key, Parked, Published, Queue, Sought, Try} from './api.mjs'
- * @import {Children, Tone} from './dom.mjs'
+ * @import {Call, Key, ParkedRecord, Try} from './api.mjs'
+ * @import {DlqResult} from './dlq.mjs'
+ * @import {Story} from './search.mjs'
  */
 
 /** How long each table is searched for what no index finds: at first, and if somebody asks for more. */
 const [FIRST_SECONDS, MORE_SECONDS] = [1, 30];
 
-const NOT_FOUND = 'No processed message and no failure has exactly this id. The message may still be in the queue, or have another id. Old keys are pruned, too.';
+const NOT_FOUND =
+  'No processed message, failure or unresolved call has exactly this ID. The message may still be in the queue, or have another ID. Old keys are pruned, too.';
 
 /** @param {string} id */
 export function message(id) {
   const heading = h('h1', {}, id ? ['What happened to ', code(id)] : 'What happened to a message?');
-  if (!id) return [heading, p('Type its key, such as an order number, its SQS MessageId or its id in the outbox into the search field.'), examples('')];
+  if (!id)
+    return [
+      heading,
+      p('Type its key, such as an order number, its SQS MessageId or its id in the outbox into the search field.'),
+      examples(''),
+    ];
   const box = h('div');
   /** @param {number} seconds */
-  const search = (seconds) => draw(box, later('Searching…', 'The search failed', () => answer(id, seconds, () => search(MORE_SECONDS))));
+  const search = (seconds) =>
+    draw(
+      box,
+      later('Searching…', 'The search failed', () => answer(id, seconds, () => search(MORE_SECONDS))),
+    );
   search(FIRST_SECONDS);
   const copy = async (/** @type {HTMLElement} */ self) => {
     await navigator.clipboard.writeText(location.href);
@@ -31,99 +45,173 @@ export function message(id) {
   };
   const asked = askedInstead.get(id);
   askedInstead.delete(id);
-  const note = asked && card('unknown', 'Nothing has exactly the id ', code(asked), '. This key is similar, so check that it is the one you meant.');
-  return [row(heading, lookAgain(), button('Copy link', copy, { title: 'The link contains no token. It works for a colleague who runs this page too.' })), note, box];
-}
-
-/** @param {Tone} tone @param {Children} title @param {Children} children */
-const verdict = (tone, title, ...children) => h('div', { class: `card verdict ${tone}` }, h('h2', {}, sign(tone), title), children);
-
-/** One consumer can have the same id from several sources. Those are different messages. @param {Key | Try} it */
-const placeOf = (it) => JSON.stringify([it.consumer, it.source ?? 'sqs']);
-
-/** @param {string} id @param {number} seconds @param {() => void} searchFurther */
-async function answer(id, seconds, searchFurther) {
-  /** @type {[Explanation, Parked | Error]} */
-  const [found, glance] = await Promise.all([ask({ explain: { id, seconds } }), tryToAsk({ glance: { id } })]);
-  // The search ends at the first table that has a key. Another consumer may have its key in the other table.
-  for (const consumer of new Set(found.keys.length ? found.failures.map((it) => it.consumer) : [])) {
-    if (found.keys.some((key) => key.consumer === consumer)) continue;
-    /** @type {Explanation} */
-    const more = await ask({ explain: { id: found.keys[0].message_id, consumer, seconds } });
-    found.keys.push(...more.keys);
-    found.keys_searched_back_to ??= more.keys_searched_back_to;
-  }
-  /** @type {(Published | Error)[]} */
-  const published = [];
-  for (const key of found.keys) published.push(await tryToAsk({ overview: { published: key } }));
-  const parked = glance instanceof Error ? { records: [], now: '' } : glance;
-  // The note that its batch has begun may outlive a record's booking.
-  const isBooked = (/** @type {import('./api.mjs').ParkedRecord} */ it) => found.keys.some((key) => key.consumer === it.consumer && key.message_id === it.key);
-  parked.records = parked.records.filter((it) => it.status !== 'failing' || it.failures > 0 || !isBooked(it));
-  const booked = new Set(found.keys.map(placeOf));
-  // If the key was booked after a refusal, it had been forgotten, and the refused message may be the one that has it now.
-  const isOutdated = (/** @type {Try} */ it) => found.keys.some((key) => placeOf(key) === placeOf(it) && key.processed_at > it.failed_at);
-  const refused = found.failures.filter((it) => it.outcome === 'mismatch' && !isOutdated(it));
-  const isBookedLater = (/** @type {Try} */ it) => it.message_id === null && found.keys.some((key) => key.consumer === it.consumer);
-  const failed = grouped(found.failures.filter((it) => !booked.has(placeOf(it)) && !isBookedLater(it)), placeOf);
-  const isKnown = found.keys.length + found.failures.length + parked.records.length > 0 || found.outbox !== null;
-  const reached = [found.keys_searched_back_to, found.failures_searched_back_to].filter((it) => it !== null).sort().pop();
-  const failing = [...new Set([...failed.flat(), ...refused].map((it) => it.consumer))];
-  // If it has failed or was booked, we know whose message it is.
-  const suspects = failing.length || found.keys.length ? failing : setup.with_queue;
-  const title = `${found.calls?.length ? 'Key not' : 'Not'} found${found.keys_searched_back_to ? ' so far' : ''}`;
-  const notFound = !isKnown && verdict('unknown', [title], p(NOT_FOUND), examples(id));
-  /** @param {string} consumer */
-  const whereItIs = (consumer) =>
-    setup.with_queue.includes(consumer)
-      ? amongLetters(consumer, id, notFound)
-      : quiet(`This page cannot see whether it is still being retried or is in the DLQ. For that, start it with --queue ${consumer}=QUEUE.`);
+  const note =
+    asked && card('unknown', 'Nothing has exactly the id ', code(asked), '. This key is similar, so check that it is the one you meant.');
   return [
-    grouped(refused, (it) => `${placeOf(it)} ${it.transport_message_id}`).map(([it]) =>
-      verdict('bad', [`Refused by ${it.consumer} on ${when(it.failed_at)}`], p('The message ', code(it.transport_message_id ?? id), ' was not processed. ', OUTCOMES.mismatch)),
+    row(
+      heading,
+      lookAgain(),
+      button('Copy link', copy, { title: 'The link contains no token. It works for a colleague who runs this page too.' }),
     ),
-    found.keys.map((key) => bookedCard(key, id, refused.length === 0)),
-    failed.map((tries) => failedCard(tries, found.keys_searched_back_to !== null)),
-    parked.records.map((it) =>
-      verdict('bad', [`Not processed by ${it.consumer}`], p(recordFate(it)), p(code(it.reason)),
-        row(parkedButtons([it], parked.now), bodyButton({ parked_body: { id: it.id } }))),
-    ),
-    found.outbox && outboxCard(found.outbox),
-    notFound,
-    reached && card('unknown', row(`The search timed out after going back to ${when(reached)}.`, button('Search further back', searchFurther))),
-    found.outbox?.done_at !== null && parked.records.length === 0 && suspects.map(whereItIs),
-    (isKnown || Boolean(found.calls?.length)) && card('', timeline(found, published, parked.records)),
-    !found.calls && quiet("Calls of once are not shown: that needs the prune's database role, or an operate function of this release."),
-    glance instanceof Error && problem('Parked records were not searched', glance),
-    !found.is_failure_log_used && quiet(NO_LOG),
-    !isKnown && setup.with_queue.length === 0 && quiet('The DLQ was not searched: start the page with --queue CONSUMER=QUEUE.'),
-    found.keys.length > 0 && quiet('Skipped duplicates are not recorded, so they are not in the timeline.'),
+    note,
+    box,
   ];
 }
 
-/** @param {Key} key @param {string} id @param {boolean} isOwn Not so if the key may be another message's. */
-function bookedCard(key, id, isOwn) {
+/** Shows the database's answer, and completes it as the DLQs are searched. @param {string} id @param {number} seconds @param {() => void} searchFurther */
+async function answer(id, seconds, searchFurther) {
+  const story = await findStory(id, seconds);
+  const box = h('div');
+  const hasFailed = (/** @type {string} */ consumer) => Number(story.failures.some((failure) => failure.consumer === consumer));
+  const consumers = [...setup.with_queue].sort((a, b) => hasFailed(b) - hasFailed(a));
+  /** @type {Map<string, DlqResult>} */
+  const dlqs = new Map(
+    consumers.map((name) => [name, { note: h('div', { 'aria-busy': 'true' }, quiet(`Searching the DLQ of ${name}…`)) }]),
+  );
+  /** @type {HTMLElement | undefined} */
+  let notFound;
+  const show = () => {
+    const results = [...dlqs.values()];
+    const cards = verdicts(story, results);
+    const reached = [story.keys_searched_back_to, story.failures_searched_back_to]
+      .filter((time) => time !== null)
+      .sort()
+      .pop();
+    draw(
+      box,
+      cards.length > 0
+        ? cards
+        : (notFound ??= verdict('unknown', [story.keys_searched_back_to ? 'Not found so far' : 'Not found'], p(NOT_FOUND), examples(id))),
+      reached &&
+        card('unknown', row(`The search timed out after going back to ${when(reached)}.`, button('Search further back', searchFurther))),
+      results.map((result) => result.note),
+      unsearchedDlqs(story),
+      timeline(story, parkedRecords(story)),
+      caveats(story),
+    );
+  };
+  // Each search takes seconds, and a browser has few connections, so they take turns.
+  const searchAll = async () => {
+    for (const consumer of consumers) {
+      dlqs.set(
+        consumer,
+        await searchDlq(consumer, story).catch((error) => ({ note: problem(`The DLQ of ${consumer} was not searched`, error) })),
+      );
+      if (!box.isConnected) return;
+      show();
+    }
+  };
+  show();
+  searchAll();
+  return box;
+}
+
+/** The note that a record's batch has begun may remain after the record has been processed. @param {Story} story */
+function parkedRecords({ parked, keys }) {
+  const isProcessed = (/** @type {ParkedRecord} */ record) =>
+    keys.some((key) => key.consumer === record.consumer && key.message_id === record.key);
+  return parked instanceof Error
+    ? []
+    : parked.records.filter((record) => record.status !== 'failing' || record.failures > 0 || !isProcessed(record));
+}
+
+/** Returns the cards that say what has happened, with bad news first. @param {Story} story @param {DlqResult[]} dlqs */
+function verdicts(story, dlqs) {
+  const { id, keys, failures, calls, outbox, parked } = story;
+  const processed = new Set(keys.map(placeOf));
+  // If the key was stored after a refusal, it had been forgotten, and the refused message may be the one that has it now.
+  const isOutdated = (/** @type {Try} */ failure) =>
+    keys.some((key) => placeOf(key) === placeOf(failure) && key.processed_at > failure.failed_at);
+  const refused = failures.filter((failure) => failure.outcome === 'mismatch' && !isOutdated(failure));
+  const gotKeyLater = (/** @type {Try} */ failure) => failure.message_id === null && keys.some((key) => key.consumer === failure.consumer);
+  const open = [...failures.filter((failure) => !gotKeyLater(failure)), ...(calls ?? [])].filter((item) => !processed.has(placeOf(item)));
+  return [
+    ...grouped(refused, (failure) => `${placeOf(failure)} ${failure.transport_message_id}`).map(([failure]) =>
+      verdict(
+        'bad',
+        [`Refused by ${failure.consumer} on ${when(failure.failed_at)}`],
+        p('The message ', code(failure.transport_message_id ?? id), ' was not processed. ', OUTCOMES.mismatch),
+      ),
+    ),
+    ...grouped(open, placeOf).map((items) => unprocessedCard(items, story)),
+    ...callCards(story),
+    ...parkedRecords(story).map((record) =>
+      verdict(
+        'bad',
+        [`Not processed by ${record.consumer}`],
+        p(recordFate(record)),
+        p(code(record.reason)),
+        row(parkedButtons([record], parked instanceof Error ? '' : parked.now), bodyButton({ parked_body: { id: record.id } })),
+      ),
+    ),
+    ...dlqs.flatMap((result) => result.card ?? []),
+    ...keys.map((key) => processedCard(key, story, refused.length === 0)),
+    ...(outbox ? [outboxCard(outbox)] : []),
+  ];
+}
+
+/** The page knows no queues but those in its options, so it always says where it has not looked. @param {Story} story */
+function unsearchedDlqs({ keys, failures, calls }) {
+  const named = new Set([...failures, ...(calls ?? [])].map((item) => item.consumer));
+  const unsearched = [...named].filter(
+    (consumer) => !setup.with_queue.includes(consumer) && !keys.some((key) => key.consumer === consumer),
+  );
+  if (unsearched.length > 0) {
+    return unsearched.map((consumer) =>
+      quiet(`The DLQ of ${consumer} was not searched. For that, start the page with --queue ${consumer}=QUEUE.`),
+    );
+  }
+  const which = setup.with_queue.length > 0 ? 'If another consumer receives it too, its DLQ was not searched' : 'No DLQ was searched';
+  return quiet(`${which}. For that, start the page with --queue CONSUMER=QUEUE.`);
+}
+
+/** @param {Story} story */
+const caveats = ({ keys, calls, blocking, parked, is_failure_log_used }) => [
+  !calls && quiet("Calls of once are not shown: that needs the prune's database role, or an operate function of this release."),
+  calls && blocking instanceof Error && problem('Calls that block a message were not searched', blocking),
+  !(blocking instanceof Error) && blocking.has_more && quiet('Only the first 10,000 calls that block a message were searched.'),
+  parked instanceof Error && problem('Parked records were not searched', parked),
+  !is_failure_log_used && quiet(NO_LOG),
+  keys.length > 0 && quiet('Skipped duplicates are not recorded, so they are not in the timeline.'),
+];
+
+/** @param {Key} key @param {Story} story @param {boolean} isOwn Not so if the key may be another message's. */
+function processedCard(key, story, isOwn) {
   const { consumer, source, message_id } = key;
   const isIgnored = key.status === 'ignored';
   const forget = isOwn && actionButton('Forget the key', 'Forget this key?', { forget: { consumer, source, key: message_id } });
   return verdict(
     isIgnored ? 'unknown' : 'good',
-    [`${isIgnored ? 'Ignored on purpose' : 'Processed'} by ${consumer} on ${when(key.processed_at)}`],
-    p(message_id !== id && ['Its key is ', code(message_id), '. '], 'If it is redelivered, it is skipped.'),
+    [`${isIgnored ? 'Ignored on purpose' : 'Processed'} by ${consumer} on ${when(processedAt(key, story))}`],
+    p(message_id !== story.id && ['Its key is ', code(message_id), '. '], 'If it is redelivered, it is skipped.'),
     forget && details(placeOf(key), 'If it has to be processed a second time', row(forget)),
   );
 }
 
-/** @param {Try[]} tries The newest first. @param {boolean} isSearchCut */
-function failedCard(tries, isSearchCut) {
-  const [last] = tries;
-  const hasNoKey = last.message_id === null;
+/** @param {(Try | Call)[]} items One consumer's failures, newest first, and its calls. @param {Story} story */
+function unprocessedCard(items, story) {
+  const [{ consumer }] = items;
+  const tries = items.filter((item) => 'failed_at' in item);
+  const calls = items.filter((item) => 'attempt' in item);
+  const last = tries.at(0);
+  const hasNoKey = last?.message_id === null;
+  const made = calls.length > 0 ? `, but ${counted(calls.length, 'call was', 'calls were')} made` : '';
   return verdict(
     'bad',
-    [`${isSearchCut || hasNoKey ? 'No key found in' : 'Not processed by'} ${last.consumer}`],
-    p(`${counted(tries.length, 'attempt', 'attempts')} failed, the last on ${when(last.failed_at)}: `, code(last.error)),
-    hasNoKey && p('It failed before its key was known. If it was sent again and processed, only a search for its key finds that.'),
-    quiet(OUTCOMES[last.outcome], ' A processed message would not appear here if its key was forgotten or pruned since.'),
+    [`${story.keys_searched_back_to || hasNoKey ? 'No key found in' : 'Not processed by'} ${consumer}${made}`],
+    last
+      ? p(`${counted(tries.length, 'attempt', 'attempts')} failed, the last on ${when(last.failed_at)}: `, code(last.error))
+      : p('No failure was logged. The handler may still be running, may have timed out or crashed, or may have no failure log.'),
+    callList(calls, story),
+    hasNoKey &&
+      p(
+        'It failed before its key was known. If it was sent again and processed, only a search for its key finds that. ',
+        'Attempts after a redrive appear once it is back in the DLQ, and only those since the last redrive.',
+      ),
+    quiet(
+      last && OUTCOMES[last.outcome],
+      !hasNoKey && ' A processed message also appears like this if its key was forgotten or pruned since.',
+    ),
   );
 }
 
@@ -132,36 +220,4 @@ function outboxCard(fate) {
   const [tone, text] = outboxFate(fate);
   const isStuck = fate.done_at === null && fate.error !== null;
   return verdict(tone, [`For ${nameOf(fate.destination)}: ${text}`], isStuck && [p(code(fate.error ?? '')), row(outboxButtons(fate.id))]);
-}
-
-/** Each search takes seconds, and a browser has few connections. So they take turns. @type {Promise<unknown>} */
-let turn = Promise.resolve();
-
-/** @param {string} consumer @param {string} id @param {HTMLElement | false} notFound */
-function amongLetters(consumer, id, notFound) {
-  /** @type {HTMLElement} */
-  const box = later(`Searching the DLQ of ${consumer}…`, `The DLQ of ${consumer} was not searched`, async () => {
-    /** @type {Queue} */
-    const { name, dead, waiting, hidden, is_fifo } = await ask({ queue: { consumer } });
-    /** @type {Promise<Sought>} */
-    const search = turn.then(() => (dead?.count && box.isConnected ? ask({ letter: { consumer, id } }) : {}));
-    turn = search.catch(() => null);
-    const { letter, other_letters = [], letters_unseen } = await search;
-    if (letter && !letter.is_certain) {
-      return card('unknown', `A message in the DLQ of ${consumer} contains this id, but may be a different message: `, link(letter.message_id));
-    }
-    if (letter) {
-      if (notFound) notFound.remove();
-      const ids = [letter, ...other_letters].filter((it) => it.is_certain).map((it) => it.message_id);
-      const back = is_fifo ? redriveButton('Send all DLQ messages back', consumer, null) : redriveButton('Send back', consumer, ids);
-      const copies = ids.map((id) => row('MessageId', code(id), bodyButton({ letter_body: { consumer, id } })));
-      const text = p('SQS has moved it to ', code(dead?.name ?? ''), '. It is not retried unless somebody sends it back.');
-      return verdict('bad', [`${ids.length > 1 ? `${ids.length} copies are` : 'It is'} in the DLQ of ${consumer}`], text, copies, row(back), noBodies());
-    }
-    return quiet(
-      letters_unseen ? `It is not among the visible DLQ messages of ${consumer}, but ${letters_unseen} are hidden. ` : `It is not in the DLQ of ${consumer}. `,
-      waiting + hidden > 0 && `${notFound ? 'If it was sent, it' : 'It'} may still be in the queue ${name}, which has ${counted(waiting + hidden, 'message')}.`,
-    );
-  });
-  return box;
 }

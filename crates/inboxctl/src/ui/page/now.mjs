@@ -2,7 +2,8 @@
 
 import { setup, tryToAsk } from './api.mjs';
 import { chart } from './chart.mjs';
-import { button, card, code, details, draw, h, lookAgain, p, problem, quiet, repeat, row, sign, visible } from './dom.mjs';
+import { doctor, isIncomplete } from './doctor.mjs';
+import { button, card, code, draw, h, p, problem, quiet, repeat, row, sign, visible } from './dom.mjs';
 import { WHO_LOGS, ago, amount, clock, counted, duration, figure, isStuck, number, when } from './words.mjs';
 
 /**
@@ -20,7 +21,7 @@ const SPANS = {
 };
 
 /** Pauses in seconds. CloudWatch has one value a minute and charges for each request, and the doctor takes a while. */
-const [DATABASE, CLOUDWATCH, DOCTOR] = [5, 60, 300];
+const [DATABASE, CLOUDWATCH, DOCTOR, DOCTOR_RETRY] = [5, 60, 300, 60];
 
 /** @param {string} chosen */
 export function now(chosen) {
@@ -39,13 +40,24 @@ export function now(chosen) {
   /** CloudWatch's answers with the time of their first bar. @type {Map<string, [number, Metrics | Error]>} */
   const fetched = new Map();
   const align = () => fetched.forEach(([first, it], name) => known.metrics.set(name, shifted(it, (known.bars.first - first) / seconds)));
+  /** The requests that have failed last time, and when one of them last succeeded again. */
+  const failing = new Set();
+  let recoveredAt = 0;
+  /** @param {string | object} question */
+  const poll = async (question) => {
+    const answer = await tryToAsk(question);
+    if (answer instanceof Error) failing.add(JSON.stringify(question));
+    else if (failing.delete(JSON.stringify(question))) recoveredAt = Date.now();
+    return answer;
+  };
 
   repeat(box, DATABASE, async () => {
     const bars = lastBars();
-    const [status, activity] = await Promise.all(['status', { overview: { activity: bars } }].map(tryToAsk));
+    const [status, activity] = await Promise.all([poll('status'), tryToAsk({ overview: { activity: bars } })]);
     if (status instanceof Error) {
       if (!known.status) draw(box);
-      const queues = [...known.queues.values()].map((queue) => !(queue instanceof Error) && queueLine(queue, undefined));
+      box.removeAttribute('aria-busy');
+      const queues = [...known.queues.values()].map((queue) => queueLine(queue, undefined));
       return draw(trouble, card('bad', problem('The status could not be loaded', status), queues, known.status && quiet('The data below is out of date.')));
     }
     draw(trouble);
@@ -57,7 +69,7 @@ export function now(chosen) {
   });
   for (const consumer of setup.with_queue) {
     repeat(box, DATABASE, async () => {
-      known.queues.set(consumer, await tryToAsk({ queue: { consumer } }));
+      known.queues.set(consumer, await poll({ queue: { consumer } }));
       show();
     });
   }
@@ -69,11 +81,16 @@ export function now(chosen) {
       show();
     });
   }
-  // It asks much, so it lets the others go first.
-  setTimeout(repeat, 500, box, DOCTOR, async () => {
-    if (box.isConnected) Object.assign(known, { checkedAt: Date.now(), report: await tryToAsk('doctor') });
+  const checkIfDue = async () => {
+    const { report, checkedAt = 0 } = known;
+    const age = (Date.now() - checkedAt) / 1000;
+    const isDue = isIncomplete(report) ? age > DOCTOR_RETRY || recoveredAt > checkedAt : age > DOCTOR;
+    if (!isDue || !box.isConnected) return;
+    Object.assign(known, { checkedAt: Date.now(), report: await tryToAsk('doctor') });
     show();
-  });
+  };
+  // The doctor makes many requests, so it lets the others go first.
+  setTimeout(repeat, 500, box, 1, checkIfDue, DOCTOR);
   const choose = (/** @type {string} */ name) =>
     button(name, () => (location.hash = `#/now/${encodeURIComponent(name)}`), { 'aria-pressed': String(name === span) });
   return [row(h('h1', {}, 'Now'), Object.keys(SPANS).map(choose)), trouble, box];
@@ -90,11 +107,7 @@ function everything(known) {
   const { status, activity } = known;
   const failing = activity instanceof Error ? status.failures.map((it) => it.consumer) : Object.keys(activity.failed);
   const names = [...new Set([...status.consumers.map((it) => it.consumer), ...failing, ...setup.with_queue, ...setup.with_function])].sort();
-  const urgency = (/** @type {string} */ name) => {
-    const queue = known.queues.get(name);
-    return 2 * Number(status.failures.some((it) => it.consumer === name)) + Number(queue instanceof Error || Boolean(queue?.dead?.count));
-  };
-  names.sort((a, b) => urgency(b) - urgency(a));
+  names.sort((a, b) => compareUrgency(b, a, known));
   return [
     h('div', { class: 'tiles' }, tiles(known)),
     activity instanceof Error && problem('The chart could not be loaded from the database', activity),
@@ -102,8 +115,24 @@ function everything(known) {
     names.map((name) => consumerCard(name, known)),
     names.length === 0 && card('unknown', 'No consumer has processed a message yet.'),
     quiet(`Updated ${when(status.now)}, and every few seconds.`),
-    doctor(known),
+    known.report && doctor(known.report, known.checkedAt ?? 0),
   ];
+}
+
+/**
+ * Messages that wait for an operator count most, and then a queue that cannot be read. Failed attempts count least,
+ * because they may have succeeded since, and because a timeout or a crash is not logged as one.
+ * @param {string} a @param {string} b @param {Known} known
+ */
+function compareUrgency(a, b, { status, queues, parked }) {
+  const records = parked instanceof Error ? [] : (parked?.counts.filter((it) => ['parked', 'stored'].includes(it.status)) ?? []);
+  const [first, second] = [a, b].map((name) => {
+    const queue = queues.get(name);
+    const dead = queue instanceof Error ? 0 : (queue?.dead?.count ?? 0);
+    const stuck = dead + sum(records.filter((it) => it.consumer === name).map((it) => amount(it.count)));
+    return [stuck, Number(queue instanceof Error), sum(status.failures.filter((it) => it.consumer === name).map((it) => it.count))];
+  });
+  return first.map((value, at) => value - second[at]).find(Boolean) ?? 0;
 }
 
 /** @param {string} name @param {Tone} tone @param {string} value @param {string} note @param {string} view */
@@ -123,6 +152,7 @@ function tiles({ status, queues, parked, report, checkedAt = 0 }) {
   const dead = new Map(answered.flatMap((it) => (it.dead ? [[it.dead.name, it.dead.count]] : [])));
   const letters = sum([...dead.values()]);
   const isDeadKnown = dead.size > 0 && answered.length === setup.with_queue.length;
+  const isDeadPartial = letters === 0 && status.consumers.some((it) => !setup.with_queue.includes(it.consumer));
   /** @type {(name: string, kind: string, meaning: string) => HTMLElement | false} */
   const records = (name, kind, meaning) => {
     const counts = parked instanceof Error ? [] : (parked?.counts.filter((it) => it.status === kind) ?? []);
@@ -135,7 +165,7 @@ function tiles({ status, queues, parked, report, checkedAt = 0 }) {
       ? tile('Failed attempts', failed ? 'bad' : 'unknown', failed > 10_000 ? '10,000+' : number(failed), 'recorded in the last hour', 'failures')
       : tile('Failed attempts', 'unknown', 'unknown', 'the failure log is empty or off', 'failures'),
     isDeadKnown || letters
-      ? tile('DLQ messages', letters ? 'bad' : 'good', number(letters), 'no longer retried by SQS', 'failures/letters')
+      ? tile('DLQ messages', letters ? 'bad' : isDeadPartial ? 'unknown' : 'good', number(letters), isDeadPartial ? "some consumers' queues are not known" : 'no longer retried by SQS', 'failures/letters')
       : tile('DLQ messages', 'unknown', 'unknown', setup.with_queue.length ? 'see the queue below' : 'start the page with --queue', 'failures'),
     records('Parked records', 'parked', 'they need manual action'),
     records('Stored records', 'stored', 'they are retried automatically'),
@@ -146,7 +176,7 @@ function tiles({ status, queues, parked, report, checkedAt = 0 }) {
       outbox.oldest_at ? `oldest: ${ago(outbox.oldest_at)}` : 'all messages were sent',
       'outbox',
     ),
-    findings
+    findings && (findings.length > 0 || !isIncomplete(report))
       ? tile('Settings', findings.length ? 'bad' : 'good', counted(findings.length, 'problem'), `as of ${clock(checkedAt)}, see below`)
       : tile('Settings', 'unknown', 'unknown', report ? 'see below' : 'checking…'),
   ];
@@ -225,23 +255,4 @@ function series(name, { bars, activity, metrics: all }) {
   else if (!setup.with_queue.includes(name)) rows.push({ name: 'Queue and oldest message', missing: `start the page with --queue ${name}=QUEUE.` });
   else if (metrics) rows.push({ name: 'Oldest message', missing: 'CloudWatch has no data for this period.' });
   return rows;
-}
-
-/** @param {Known} known */
-function doctor({ report, checkedAt = 0 }) {
-  if (!report) return null;
-  const heading = row(h('h2', {}, `What the doctor said on ${when(checkedAt)}`), lookAgain());
-  if (report instanceof Error) return [heading, problem('The checks could not run', report)];
-  const findings = report.findings.map((it) =>
-    details(
-      `${it.code} ${it.subject}`,
-      [sign(it.severity === 'note' ? 'unknown' : 'bad'), `${it.severity}, ${visible(it.subject)}: ${visible(it.seen)}`],
-      p(visible(it.why)),
-      h('pre', {}, visible(it.fix)),
-    ),
-  );
-  const unchecked = report.not_checked.map((line) => h('li', {}, visible(line)));
-  const rest = unchecked.length > 0 && details('not checked', 'Not checked', h('ul', {}, unchecked));
-  const withoutAws = report.aws_error !== undefined && problem('Only the database was checked', report.aws_error);
-  return [heading, card('', withoutAws, findings.length ? findings : p(sign('good'), 'No problems were found.'), rest)];
 }

@@ -1,7 +1,7 @@
 // The view "Outbox": messages for other services that wait, and why.
 
 import { actionButton, outboxButtons } from './action.mjs';
-import { ask, byReason } from './api.mjs';
+import { ask, byReason, setup } from './api.mjs';
 import { card, code, details, draw, h, link, p, problem, quiet, repeat, row, sign, table } from './dom.mjs';
 import { ago, counted, figure, isStuck, nameOf, number } from './words.mjs';
 
@@ -46,7 +46,7 @@ function untriedCard(untried) {
     'unknown',
     p(
       'If they stay here, run ',
-      code('inboxctl relay'),
+      code(setup.commands.relay),
       ", and check that the outbox's schedule is enabled. A message also waits for earlier ones of its group.",
     ),
     details('untried', untried.length < 100 ? 'Their IDs' : 'The oldest 100', table(['Message', 'Queue or topic', 'Published'], rows)),

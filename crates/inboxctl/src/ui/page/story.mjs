@@ -1,10 +1,14 @@
 // A message's timeline.
 
-import { code, h, link, p, problem, quiet, sign } from './dom.mjs';
+import { setup } from './api.mjs';
+import { CALL_OUTCOMES, callId } from './calls.mjs';
+import { card, code, h, link, p, problem, quiet, sign } from './dom.mjs';
+import { processedAt } from './search.mjs';
 import { counted, nameOf, when } from './words.mjs';
 
 /**
- * @import {Explanation, Fate, Key, ParkedRecord, Published} from './api.mjs'
+ * @import {Fate, Key, ParkedRecord} from './api.mjs'
+ * @import {Story} from './search.mjs'
  * @import {Children, Tone} from './dom.mjs'
  * @typedef {[time: string, tone: Tone, ...text: Children]} Step
  */
@@ -19,11 +23,8 @@ const STATUSES = {
   running: 'It is being retried.',
 };
 
-/** @type {Record<string, string>} */
-const CALL_OUTCOMES = { done: 'done', running: 'it may still be running', unknown: 'its outcome is unknown' };
-
 /** @param {ParkedRecord} record */
-export const recordFate = (record) => STATUSES[record.is_abandoned ? 'abandoned' : record.status];
+export const recordFate = (record) => STATUSES[record.is_abandoned ? 'abandoned' : record.status].replace('inboxctl parked', () => setup.commands.parked);
 
 /** @param {Fate} fate @returns {[Tone, string]} */
 export function outboxFate({ status, done_at, due_at }) {
@@ -36,11 +37,13 @@ export function outboxFate({ status, done_at, due_at }) {
 /** @param {string} text */
 const title = (text) => h('strong', {}, text);
 
-/** @param {Key} key @param {Published | Error} published @returns {Step[]} */
-function ofKey(key, published) {
+/** @param {Key} key @param {Story} story @returns {Step[]} */
+function ofKey(key, story) {
+  const time = processedAt(key, story);
+  const published = story.published.get(key) ?? new Error('they were not read');
   const done = title(key.status === 'ignored' ? 'Ignored' : 'Processed');
   /** @type {Step} */
-  const booked = [key.processed_at, 'good', p(done, ` by ${key.consumer}`), quiet('under the MessageId ', code(key.transport_message_id))];
+  const booked = [time, 'good', p(done, ` by ${key.consumer}`), quiet('under the MessageId ', code(key.transport_message_id))];
   if (published instanceof Error) {
     booked.push(problem('The messages that it published are not known', published));
     return [booked];
@@ -50,7 +53,7 @@ function ofKey(key, published) {
   const sentOn = (fate) => {
     const [tone, text] = outboxFate(fate);
     return [
-      fate.done_at ?? key.processed_at, tone, p(title(fate.status === 'sent' ? 'Published' : 'To be published'), ` to ${nameOf(fate.destination)}`, fate.status !== 'sent' && `: ${text}`),
+      fate.done_at ?? time, tone, p(title(fate.status === 'sent' ? 'Published' : 'To be published'), ` to ${nameOf(fate.destination)}`, fate.status !== 'sent' && `: ${text}`),
       quiet('as ', link(fate.id), !published.is_alone && '. It may belong to another message that was processed together with this one.'),
     ];
   };
@@ -65,8 +68,9 @@ function ofOutbox(fate) {
   return fate.done_at ? [written, [fate.done_at, tone, p(fate.status === 'sent' ? title('Sent') : [title('Skipped'), `: ${text}`])]] : [written];
 }
 
-/** @param {Explanation} found @param {(Published | Error)[]} published For each key. @param {ParkedRecord[]} parked */
-export function timeline({ keys, failures, calls, outbox }, published, parked) {
+/** @param {Story} story @param {ParkedRecord[]} parked */
+export function timeline(story, parked) {
+  const { keys, failures, calls, outbox } = story;
   // The time in a key that comes from an outbox is rounded.
   const sent = keys.flatMap((key) => (key.sent_at && key.source !== 'outbox' ? [key.sent_at] : []));
   /** @type {Step[]} */
@@ -84,15 +88,16 @@ export function timeline({ keys, failures, calls, outbox }, published, parked) {
   }
   for (const call of calls ?? []) {
     const made = p(title('Made the call'), ' ', code(call.name), ` in ${call.consumer}: ${CALL_OUTCOMES[call.outcome]}`);
-    steps.push([call.started_at, call.outcome === 'done' ? 'good' : 'unknown', made, quiet('for ', code(call.id), ', attempt ', code(call.attempt))]);
+    steps.push([call.started_at, call.outcome === 'done' ? 'good' : 'unknown', made, quiet('for ', code(callId(call)), ', attempt ', code(call.attempt))]);
   }
   for (const it of parked) {
     const what = it.failures ? `${counted(it.failures, 'attempt', 'attempts')} failed` : 'Waiting';
     steps.push([it.last_failed_at, 'bad', p(title(what), ` in ${it.consumer} since ${when(it.first_failed_at)}`)]);
   }
-  steps.push(...keys.flatMap((key, at) => ofKey(key, published[at])));
+  steps.push(...keys.flatMap((key) => ofKey(key, story)));
+  // The sort is stable, so a key stays behind a call with the same time.
   steps.sort(([a], [b]) => Date.parse(a) - Date.parse(b));
   /** @param {Step} step */
   const item = ([time, tone, ...text]) => h('li', {}, sign(tone), h('time', { datetime: time }, when(time)), h('div', {}, text));
-  return h('ol', { class: 'timeline', 'aria-label': 'Timeline' }, steps.map(item));
+  return steps.length > 0 && card('', h('ol', { class: 'timeline', 'aria-label': 'Timeline' }, steps.map(item)));
 }

@@ -38,7 +38,7 @@ export const nameOf = (arn) => arn.slice(arn.lastIndexOf(':') + 1);
 
 /** What the outcomes of the failure log mean. @type {Record<string, string>} */
 export const OUTCOMES = {
-  poison: 'It cannot succeed as it is: the message or the handler must change, unless the error names a call to resolve with inboxctl calls.',
+  poison: 'It cannot succeed as it is: the message or the handler must change, unless the error names a call to resolve.',
   mismatch: 'Another message with the same key and different content was processed, so this one is refused.',
   unknown: 'The connection was lost during the commit. The message may still have been processed; if so, it is not processed again.',
 };

@@ -1,19 +1,22 @@
 //! The UI's write actions, such as redriving messages or deleting a key. Each action has a preview
 //! that describes what it would do, and is logged when it runs.
 
-use super::{App, aws, value_for};
+mod redrive;
+
+pub(super) use self::redrive::missing_key_message;
+
+use self::redrive::run_redrive;
+use super::App;
 use crate::call::Error;
-use crate::commands::redrive;
 use crate::print::{escape_for_terminal, pluralize};
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::OutboxCommand;
-use lambda_inbox_functions::inspect::Forget;
+use lambda_inbox_functions::inspect::{Explain, Forget};
 use lambda_inbox_functions::overview::Overview;
 use lambda_inbox_functions::parked::{ParkedCommand, ParkedSelection};
-use lambda_inbox_functions::redrive::{Redrive, Redriven};
 use lambda_inbox_store::outbox::Unsent;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::time::SystemTime;
 
 #[derive(Deserialize, Serialize)]
@@ -50,10 +53,36 @@ pub(super) struct Preview {
     /// The MessageIds of the first 100 messages that would be redriven.
     ids: Vec<String>,
     /// Sentences that explain the consequences.
-    advice: &'static [&'static str],
+    advice: Vec<String>,
     /// The label of the confirmation button, or `None` if there is nothing to do.
     button: Option<String>,
 }
+
+/// Describes what an action has done.
+#[derive(Serialize)]
+pub(super) struct Outcome {
+    /// Sentences that state the effect, or why there was none.
+    facts: Vec<String>,
+    has_changed: bool,
+}
+
+impl Outcome {
+    /// Reports that `count` of the `selected` items had the `effect`, and the `reason` if others had not.
+    fn new(count: u64, selected: usize, noun: &str, effect: &str, reason: &str) -> Self {
+        let has_changed = count > 0;
+        let effect = has_changed.then(|| format!("{} {effect}.", pluralize(count, noun)));
+        let reason = (count < selected as u64).then(|| reason.to_owned());
+        let facts = effect.into_iter().chain(reason).collect();
+        Self { facts, has_changed }
+    }
+}
+
+// Why an action finds nothing to change, although the page has offered it.
+const KEY_IS_GONE: &str = "The key has been forgotten or pruned since this page was loaded.";
+const RECORD_HAS_CHANGED: &str =
+    "A record is left alone if it has failed again or been retried since this page was loaded.";
+const MESSAGE_IS_DONE: &str =
+    "A message is left alone if it has been sent or skipped since this page was loaded.";
 
 const REDRIVE_ADVICE: &[&str] = &[
     "Yes, for the database: nothing is lost, and a message that was already processed is not processed again, unless its key was forgotten or pruned since.",
@@ -80,16 +109,20 @@ const DROP_PARKED_ADVICE: &[&str] =
 
 impl Action {
     pub(super) async fn preview(&self, app: &App) -> Result<Preview, Error> {
-        let preview = |facts, advice, count: u64, button: String| Preview {
+        let preview = |facts, advice: &[&str], count: u64, button: String| Preview {
             facts,
             ids: Vec::new(),
-            advice,
+            advice: match count {
+                0 => Vec::new(),
+                _ => Vec::from_iter(advice.iter().map(|line| app.common.with_function(line))),
+            },
             button: (count > 0).then_some(button),
         };
+        let nothing_to_do = |reason: &str| preview(vec![reason.to_owned()], &[], 0, String::new());
         Ok(match self {
             Self::Redrive { consumer, only } => {
                 let (report, mut facts) = run_redrive(app, consumer, only, true).await?;
-                if only.is_none() {
+                if only.is_none() && report.sent + report.booked > 0 {
                     facts.push(
                         "Messages that reach the DLQ while you read this are sent back too."
                             .to_owned(),
@@ -118,6 +151,9 @@ impl Action {
                     .call(&forget_command(consumer, source, key, true))
                     .await?;
                 let count = found.keys.len() as u64;
+                if count == 0 {
+                    return Ok(nothing_to_do(KEY_IS_GONE));
+                }
                 let fact = format!(
                     "{} of {consumer} will be deleted: {key}",
                     pluralize(count, "key")
@@ -145,6 +181,11 @@ impl Action {
                     app.common.call(&Overview::Waiting).await?["unsent"].take(),
                 )?;
                 let found = unsent.iter().find(|message| message.id == *id);
+                if found.is_none()
+                    && let Some(reason) = why_not_skippable(app, id).await?
+                {
+                    return Ok(nothing_to_do(reason));
+                }
                 let later_messages = match found.map(|message| message.behind.unsigned_abs()) {
                     Some(count @ ..1_000) => pluralize(count, "later message"),
                     Some(_) => "At least 1,000 later messages".to_owned(),
@@ -159,6 +200,9 @@ impl Action {
             Self::RunParked { ids, seen_at } => {
                 let command = ParkedCommand::Retry(select_records(ids, seen_at, true));
                 let count = app.common.call(&command).await?.records.len() as u64;
+                if count == 0 {
+                    return Ok(nothing_to_do(RECORD_HAS_CHANGED));
+                }
                 let amount = pluralize(count, "record");
                 preview(
                     vec![format!("{amount} will run again.")],
@@ -170,6 +214,9 @@ impl Action {
             Self::DropParked { ids, seen_at } => {
                 let command = ParkedCommand::Drop(select_records(ids, seen_at, true));
                 let count = app.common.call(&command).await?.records.len() as u64;
+                if count == 0 {
+                    return Ok(nothing_to_do(RECORD_HAS_CHANGED));
+                }
                 let fact = format!(
                     "{} will be deleted, including the body.",
                     pluralize(count, "record")
@@ -184,9 +231,9 @@ impl Action {
         })
     }
 
-    /// Runs the action, and returns sentences that describe what was done. The action is logged
-    /// both before and after, so that there is an audit trail even if this process crashes.
-    pub(super) async fn run(&self, app: &App) -> Result<Vec<String>, Error> {
+    /// Runs the action. It is logged both before and after, so that there is an audit trail even if
+    /// this process crashes.
+    pub(super) async fn run(&self, app: &App) -> Result<Outcome, Error> {
         let user = whoami::username().unwrap_or_else(|_| "an unknown user".to_owned());
         let action = serde_json::to_string(self)?;
         let log = |text: String| {
@@ -199,61 +246,96 @@ impl Action {
         ));
         let result = self.apply(app).await;
         log(match &result {
-            Ok(facts) => format!("{user} has done {action}: {}", facts.join(" ")),
+            Ok(outcome) => format!("{user} has done {action}: {}", outcome.facts.join(" ")),
             Err(error) => format!("{user} failed to run {action}: {}", chain(&**error)),
         });
         result
     }
 
-    async fn apply(&self, app: &App) -> Result<Vec<String>, Error> {
+    async fn apply(&self, app: &App) -> Result<Outcome, Error> {
         let common = &app.common;
         let mut command = OutboxCommand::default();
-        let (count, noun, effect) = match self {
+        Ok(match self {
             Self::Redrive { consumer, only } => {
-                let (_, facts) = run_redrive(app, consumer, only, false).await?;
-                return Ok(facts);
+                let (report, facts) = run_redrive(app, consumer, only, false).await?;
+                let has_changed = report.sent + report.booked > 0;
+                Outcome { facts, has_changed }
             }
             Self::Forget {
                 consumer,
                 source,
                 key,
             } => {
-                let forgotten = common
-                    .call(&forget_command(consumer, source, key, false))
-                    .await?;
-                (forgotten.deleted, "key", "forgotten")
+                let command = forget_command(consumer, source, key, false);
+                let count = common.call(&command).await?.deleted;
+                Outcome::new(count, 1, "key", "forgotten", KEY_IS_GONE)
             }
             Self::Retry { ids } => {
                 command.retry.clone_from(ids);
-                (
-                    common.call(&command).await?.retried,
+                let count = common.call(&command).await?.retried;
+                Outcome::new(
+                    count,
+                    ids.len(),
                     "message",
                     "will be retried",
+                    MESSAGE_IS_DONE,
                 )
             }
             Self::Skip { id } => {
                 command.skip.push(id.clone());
-                (
-                    common.call(&command).await?.skipped,
+                let count = common.call(&command).await?.skipped;
+                let reason = match count {
+                    0 => why_not_skippable(app, id).await?,
+                    _ => None,
+                };
+                Outcome::new(
+                    count,
+                    1,
                     "message",
                     "will never be sent",
+                    reason.unwrap_or(MESSAGE_IS_DONE),
                 )
             }
             Self::RunParked { ids, seen_at } => {
                 let command = ParkedCommand::Retry(select_records(ids, seen_at, false));
-                (
-                    common.call(&command).await?.changed,
+                let count = common.call(&command).await?.changed;
+                Outcome::new(
+                    count,
+                    ids.len(),
                     "record",
                     "will run again",
+                    RECORD_HAS_CHANGED,
                 )
             }
             Self::DropParked { ids, seen_at } => {
                 let command = ParkedCommand::Drop(select_records(ids, seen_at, false));
-                (common.call(&command).await?.changed, "record", "deleted")
+                let count = common.call(&command).await?.changed;
+                Outcome::new(count, ids.len(), "record", "deleted", RECORD_HAS_CHANGED)
             }
-        };
-        Ok(vec![format!("{} {effect}.", pluralize(count, noun))])
+        })
     }
+}
+
+/// Returns why an outbox message can no longer be skipped, or `None` if it is still unsent.
+async fn why_not_skippable(app: &App, id: &str) -> Result<Option<&'static str>, Error> {
+    let command = Explain {
+        id: id.to_owned(),
+        consumer: None,
+        seconds: Some(1),
+    };
+    let message = app.common.call(&command).await?.outbox;
+    Ok(
+        match message.as_ref().map(|message| message.status.as_str()) {
+            Some("sent") => {
+                Some("The message has already been sent, so it is too late to skip it.")
+            }
+            Some("skipped") => Some("The message has already been skipped."),
+            Some(_) => None,
+            None => Some(
+                "The outbox no longer has this message, which was sent or skipped and then pruned.",
+            ),
+        },
+    )
 }
 
 fn forget_command(consumer: &str, source: &str, key: &str, dry_run: bool) -> Forget {
@@ -271,103 +353,4 @@ fn select_records(ids: &[String], seen_at: &str, dry_run: bool) -> ParkedSelecti
     choice.seen_at = Some(seen_at.to_owned());
     choice.dry_run = dry_run;
     choice
-}
-
-/// Returns the error message for a consumer that has a FIFO queue but no `--key` option.
-pub(super) fn missing_key_message(consumer: &str) -> String {
-    format!(
-        "messages can be redriven to a FIFO queue only if the page is started with --key {consumer}=KEY; \
-         KEY is what the consumer uses as its \
-         key: message-id, deduplication-id, or other if it is in the body or an attribute"
-    )
-}
-
-/// Redrives a consumer's DLQ messages. Returns the report and sentences that describe it, or fails
-/// if `inboxctl redrive` would.
-async fn run_redrive(
-    app: &App,
-    consumer: &str,
-    only: &Option<HashSet<String>>,
-    dry_run: bool,
-) -> Result<(Redriven, Vec<String>), Error> {
-    let (to, from) = aws::ConsumerQueues::find(app, consumer)
-        .await?
-        .into_readable()?;
-    let name = to.name().to_owned();
-    let key = value_for(&app.options.key, consumer).copied();
-    if key.is_none() && to.is_fifo() {
-        return Err(missing_key_message(consumer).into());
-    }
-    if only.is_some() && to.is_fifo() {
-        return Err(
-            "on a FIFO queue, single messages would overtake others in their group: redrive all, \
-             or use `inboxctl redrive`"
-                .into(),
-        );
-    }
-    let command = Redrive {
-        from: from.url,
-        to: to.url,
-        consumer: consumer.to_owned(),
-        key,
-        dry_run,
-        only: only.clone(),
-        ..Redrive::default()
-    };
-    let keys = redrive::postgres(&app.common);
-    let _guard = app.dlq_lock.lock().await;
-    let report = redrive::run_until_done(&command, &keys, &None, drop).await?;
-    let facts = describe_redrive(&report, consumer, &name);
-    if redrive::has_failed(&command, &report) {
-        let error = report.error.as_deref().unwrap_or("it did not complete");
-        return Err(format!("{error}. {}", facts.join(" ")).into());
-    }
-    Ok((report, facts))
-}
-
-fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> {
-    let (sent_label, deleted_label) = match report.dry_run {
-        true => ("will be sent back", "will be deleted instead"),
-        false => ("sent back", "deleted instead"),
-    };
-    let mut facts = vec![format!(
-        "{} {sent_label} to {to}.",
-        pluralize(report.sent, "message")
-    )];
-    // `booked` counts the messages that the redrive recognizes as already processed. It cannot
-    // recognize any if the key is in the body, so omit a count of zero, which would wrongly suggest
-    // that there are no duplicates.
-    if report.booked > 0 {
-        let processed = pluralize(report.booked, "message");
-        facts.push(format!(
-            "{processed} {deleted_label}, because the consumer {consumer} has already processed the same key."
-        ));
-    }
-    if report.left > 0 {
-        facts.push(format!(
-            "{} will stay in the dead-letter queue.",
-            pluralize(report.left, "message")
-        ));
-    }
-    let mut reasons = BTreeSet::from_iter(report.reasons.values());
-    reasons.retain(|reason| Some(*reason) != report.error.as_ref());
-    facts.extend(
-        reasons
-            .iter()
-            .map(|reason| format!("A message stays in the DLQ because {reason}.")),
-    );
-    let groups = BTreeSet::from_iter(report.causes.iter().flat_map(|cause| cause.groups.keys()));
-    if !groups.is_empty() {
-        let groups = redrive::abbreviate(groups.into_iter().cloned().collect(), 10);
-        facts.push(format!("Groups: {groups}. {}", redrive::OVERTAKEN));
-    }
-    if report.dry_run && report.finished && report.unseen > 0 {
-        facts.push(format!(
-            "About {} more will follow. SQS does not return them until these have been moved.",
-            report.unseen
-        ));
-    } else if report.unseen > 0 || !report.finished {
-        facts.push("Not all messages could be read. Try again in five minutes.".to_owned());
-    }
-    facts
 }
