@@ -435,8 +435,8 @@ Resources:
   # ---- Alarms. They select the inbox's metrics by function name, so they work with any consumer name. ----
 
   # On a standard queue, this metric excludes messages that were received three times. FailuresAlarm and ConsumerErrorsAlarm cover those.
-  # A FIFO queue never moves a failing message to the back, so this alarm fires about 20 minutes after a group is blocked.
-  # Source: Amazon SQS Developer Guide, "Available CloudWatch metrics".
+  # Source: Amazon SQS Developer Guide, "Available CloudWatch metrics". That page doesn't say whether a FIFO queue excludes them too. If
+  # it doesn't, this alarm fires about 20 minutes after a group is blocked.
   OldestMessageAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: WatchesQueue
@@ -490,26 +490,32 @@ Resources:
       OKActions: *AlarmActions
 
   # Each counter has its own alarm, because a metric does not exist until it is first written, and a sum that includes it has no value.
+  #
+  # On a FIFO queue, a blocked group fires this alarm at its third failure, without relying on SQS's age metric. With backoff, the
+  # retry delays are 6 minutes, up to 24 minutes, and then up to an hour. 40 periods always hold three such failures, even if each attempt
+  # takes five minutes, so the alarm doesn't clear while the group is blocked. That also applies without ReachesSqs, as in our other
+  # deployments, which cannot tell whether the function uses backoff.
   FailuresAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Messages are failing repeatedly. The consumer's log shows each message and the reason. With a long function timeout, this alarm
-        stays in the ALARM state for hours and does not fire again for new failures during that time. See "Messages keep failing" in
-        docs/guide/operating.md.
+        Messages are failing repeatedly. The consumer's log shows each message and the reason. On a FIFO queue or with a long function
+        timeout, this alarm stays in the ALARM state for hours after the last failure, and does not fire again for new failures during
+        that time. See "Messages keep failing" in docs/guide/operating.md. On a FIFO queue, start with "A FIFO group is blocked" on that
+        page.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.failed
       Dimensions: &Consumer [{ Name: function_name, Value: !Ref ConsumerFunction }]
       Statistic: Sum
       Period: 300
       EvaluationPeriods: !If
-        - CallsSqs
-        - !FindInMap [ByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
-        - &Periods !If
-          - ReadsFifo
-          - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Periods]
+        - ReadsFifo
+        - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
+        - !If
+          - CallsSqs
+          - !FindInMap [ByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
           - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
-      DatapointsToAlarm: !If [CallsSqs, 2, 3]
+      DatapointsToAlarm: !If [ReadsFifo, 3, !If [CallsSqs, 2, 3]]
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
@@ -653,7 +659,10 @@ Resources:
       Dimensions: [{ Name: FunctionName, Value: !Ref ConsumerFunction }]
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: *Periods
+      EvaluationPeriods: !If
+        - ReadsFifo
+        - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Periods]
+        - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
       DatapointsToAlarm: 2
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
@@ -1127,14 +1136,15 @@ Mappings:
     "900": { VisibilityTimeout: 5410, Periods: 55, PeriodsWithBackoff: 55 }
     "1800": { VisibilityTimeout: 10810, Periods: 109, PeriodsWithBackoff: 109 }
   # On a FIFO queue, Receives times VisibilityTimeout is just over four days. SQS allows 1,000 receives, so the timeout is at least 360.
+  # PeriodsWithBackoff is at least 40, which FailuresAlarm explains.
   FifoByTimeout:
-    "10": { VisibilityTimeout: 360, Periods: 4, Receives: 1000 }
-    "30": { VisibilityTimeout: 360, Periods: 4, Receives: 1000 }
-    "60": { VisibilityTimeout: 370, Periods: 4, Receives: 1000 }
-    "120": { VisibilityTimeout: 730, Periods: 8, Receives: 500 }
-    "300": { VisibilityTimeout: 1810, Periods: 19, Receives: 200 }
-    "900": { VisibilityTimeout: 5410, Periods: 55, Receives: 68 }
-    "1800": { VisibilityTimeout: 10810, Periods: 109, Receives: 34 }
+    "10": { VisibilityTimeout: 360, Periods: 4, PeriodsWithBackoff: 40, Receives: 1000 }
+    "30": { VisibilityTimeout: 360, Periods: 4, PeriodsWithBackoff: 40, Receives: 1000 }
+    "60": { VisibilityTimeout: 370, Periods: 4, PeriodsWithBackoff: 40, Receives: 1000 }
+    "120": { VisibilityTimeout: 730, Periods: 8, PeriodsWithBackoff: 40, Receives: 500 }
+    "300": { VisibilityTimeout: 1810, Periods: 19, PeriodsWithBackoff: 40, Receives: 200 }
+    "900": { VisibilityTimeout: 5410, Periods: 55, PeriodsWithBackoff: 55, Receives: 68 }
+    "1800": { VisibilityTimeout: 10810, Periods: 109, PeriodsWithBackoff: 109, Receives: 34 }
 
 # !Select fails if its item is missing, so some expressions first append separators, as in "${SourceQueue},". Split at ":", an ARN has its
 # service at index 2, its account at 4, and a queue's name at 5.

@@ -33,6 +33,7 @@ resource "aws_cloudwatch_metric_alarm" "inbox" {
   # A message that fails alone fails once in each visibility timeout. With such short periods, CloudWatch looks back one day at most.
   evaluation_periods = max(
     each.value.evaluationPeriods,
+    local.is_fifo ? lookup(each.value, "fifoEvaluationPeriods", 0) : 0,
     each.value.coversThreeReceives ? ceil(min(3 * local.visibility, 86400) / each.value.period) : 0,
   )
 }

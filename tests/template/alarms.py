@@ -5,6 +5,7 @@ import json
 import re
 import unittest
 
+from blocked_group import assert_detects_a_blocked_group
 from expanded import CONSUMER, ROOT, outputs, resources, source
 from support import DATABASE_OUTPUTS, QUEUE, of_type, on_every_stack
 
@@ -39,6 +40,19 @@ class Alarms(unittest.TestCase):
                     self.assertFalse(rings(alarm, [0]), "one message fails once")
                     # CloudWatch's limit.
                     self.assertLessEqual(alarm["Period"] * alarm["EvaluationPeriods"], 86_400)
+
+    def test_a_blocked_fifo_group_fires_an_alarm_until_it_continues_with_every_timeout(self):
+        timeouts = source()["Parameters"]["FunctionTimeout"]["AllowedValues"]
+        for timeout in timeouts:
+            found = resources(DATABASE_OUTPUTS | {"FunctionTimeout": timeout, "ReachesSqs": "true", "SourceQueue": "fifo"})
+            visibility = found["FifoQueue"]["Properties"]["VisibilityTimeout"]
+            # With a longer timeout, slow attempts can let the alarm clear between two failures.
+            duration = int(timeout) if int(timeout) <= 300 else 60
+            assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility, duration)
+
+    def test_an_existing_fifo_queue_is_watched_for_a_blocked_group(self):
+        found = resources(DATABASE_OUTPUTS | {"SourceQueue": f"{QUEUE}.fifo"})
+        assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility=360)
 
     def test_the_alarms_of_another_accounts_queue_are_named_as_missing(self):
         foreign = QUEUE.replace("111122223333", "444455556666")

@@ -12,6 +12,7 @@ import tempfile
 import unittest
 
 from against_the_list import LIST, differences
+from blocked_group import assert_detects_a_blocked_group
 from expanded import ROOT, outputs, refusals, resources
 from printed_lines import merged
 from samcli.yamlhelper import yaml_parse
@@ -60,6 +61,11 @@ class Init(unittest.TestCase):
         for source, folder in self.projects.items():
             with self.subTest(source):
                 self.assertEqual(differences(deployed(folder), source), [])
+
+    def test_a_blocked_fifo_group_fires_an_alarm_even_with_backoff(self):
+        found = deployed(self.projects["fifo"])
+        visibility = found["Queue"]["Properties"]["VisibilityTimeout"]
+        assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility, duration=30)
 
     def test_a_project_has_the_databases_template(self):
         self.assertEqual((self.projects["sqs"] / "database.yaml").read_text(), (ROOT / "database.yaml").read_text())

@@ -59,13 +59,15 @@ function addAlarms(scope, props, source, { prune, mapping }) {
 
 /**
  * A message that fails alone fails once in each visibility timeout, so some alarms look back on three of those. CloudWatch looks back
- * a day at most.
+ * a day at most. On a FIFO queue, the list's periods already allow for backoff.
  * @type {(alarm: (typeof alarms)[number], source: Source, consumer: IFunction) => { periods: number, datapoints: number }}
  */
-function windowOf({ name, coversThreeReceives, evaluationPeriods, datapointsToAlarm, period }, { queue }, consumer) {
+function windowOf(alarm, { kind, queue }, consumer) {
+  const { name, coversThreeReceives, evaluationPeriods, fifoEvaluationPeriods = 0, datapointsToAlarm, period } = alarm;
   if (!coversThreeReceives) return { periods: evaluationPeriods, datapoints: datapointsToAlarm };
   const hidden = visibilityTimeout(queue) ?? 6 * (numberOf(consumer, 'Timeout', 3) ?? defaults.timeout);
   const periods = Math.max(evaluationPeriods, Math.ceil(Math.min(3 * hidden, DAY) / period));
+  if (kind === 'fifo') return { periods: Math.max(periods, fifoEvaluationPeriods), datapoints: datapointsToAlarm };
   if (name !== 'Failures' || !variablesOf(consumer).LAMBDA_INBOX_RETRY_PAUSE_MAX_S) return { periods, datapoints: datapointsToAlarm };
   // Each pause is longer than the one before. As in template.yaml, two failures in half an hour are then enough.
   return { periods: Math.max(periods, 1800 / period), datapoints: 2 };

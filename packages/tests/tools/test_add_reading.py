@@ -121,6 +121,15 @@ Resources:
         self.assertRegex(printed, r"(?s)BatchSize: 1 .*VisibilityTimeout: 360\n.*maxReceiveCount: 1000\n.*KeyRetention: 42d")
         self.assertEqual(resources["ParcelsDeadLetters"]["Properties"], {"FifoQueue": True, "MessageRetentionPeriod": 1209600})
         self.assertNotIn("LAMBDA_INBOX_DB_HOST", variables(resources))
+        self.assertEqual(parameters(resources, "LambdaInboxAlarms")["FifoPeriods"], 40)
+
+    def test_a_fifo_queue_gets_a_note_if_the_alarms_file_lacks_its_parameter(self):
+        fifo = "Resources: { Parcels: { Properties: { FifoQueue: true } }, Lost: { Properties: { FifoQueue: true } } }"
+        self.add("inboxctl", folder := self.project(shop(fifo)))
+        self.use_alarms_without_periods(folder)
+        printed = self.add("inboxctl", folder)
+        self.assertIn("FailuresAlarm to at least 40", " ".join(printed.split()))
+        self.assertNotIn("FifoPeriods", printed)
 
     def test_a_fifo_queue_that_prefers_progress_keeps_few_receives(self):
         fifo = "Resources: { Parcels: { Properties: { FifoQueue: true } }, Lost: { Properties: { FifoQueue: true } } }"

@@ -14,6 +14,9 @@ use std::path::Path;
 pub(super) const FILE: &str = "alarms.yaml";
 const PERIODS: &str = "EvaluationPeriods";
 const PERIODS_DEFAULT: u64 = 3;
+const FIFO_PERIODS: &str = "FifoPeriods";
+/// On a FIFO queue, `FailuresAlarm` must also cover three retry delays of an hour.
+const FIFO_PERIODS_MIN: u64 = 40;
 
 /// `folder` is where `alarms.yaml` is, or will be.
 pub(super) fn extend(
@@ -70,6 +73,17 @@ pub(super) fn extend(
                 let file = file.display();
                 plan.notes.push(format!(
                     "In {file}, raise the two commented {PERIODS} to at least {periods}."
+                ));
+            }
+        }
+        let fifo_periods = periods.max(FIFO_PERIODS_MIN);
+        if queue.is_fifo && fifo_periods > current[FIFO_PERIODS].as_u64().unwrap_or_default() {
+            parameters.push((FIFO_PERIODS, fifo_periods.to_string()));
+            if is_new && !is_declared(FIFO_PERIODS) {
+                let file = file.display();
+                plan.notes.push(format!(
+                    "In {file}, raise the {PERIODS} of FailuresAlarm to at least {fifo_periods}, \
+                     so that it detects a blocked group."
                 ));
             }
         }

@@ -19,6 +19,7 @@ pub(super) struct PlannedQueue {
     /// The condition under which the consumer reads the queue.
     pub(super) condition: Option<String>,
     pub(super) visibility: Duration,
+    pub(super) is_fifo: bool,
 }
 
 pub(super) fn extend(
@@ -64,6 +65,7 @@ pub(super) fn extend(
             dlq_name,
             condition,
             visibility: advised.visibility,
+            is_fifo: advised.is_fifo,
         });
     }
     Ok(queues)
