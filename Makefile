@@ -150,8 +150,8 @@ audit: ## Check the Rust dependencies for known vulnerabilities (needs the netwo
 
 ##@ Use your AWS account (costs money; so far only tested on emulators)
 
-test-aws: ## Deploy, check and delete test projects (CLEANUP=PREFIX resumes a cleanup)
-	@scripts/test-aws $(if $(CLEANUP),--cleanup "$(CLEANUP)")
+test-aws: ## Deploy, check and delete test projects (BLOCKED_GROUP=1 also blocks a FIFO group, CLEANUP=PREFIX resumes a cleanup)
+	@scripts/test-aws $(if $(filter-out 0,$(BLOCKED_GROUP)),--blocked-group) $(if $(CLEANUP),--cleanup "$(CLEANUP)")
 
 deploy: ## Deploy the database and consumer stacks (docs/guide/deploying.md#the-full-template)
 	@scripts/deploy $(ARGS)

@@ -1,6 +1,5 @@
 """The checks. Each returns what it has observed, or raises Failed or Skipped."""
 
-import json
 import shlex
 
 from .commands import EMULATOR_URL, Failed, aws
@@ -101,8 +100,7 @@ def poison_message(consumer: Consumer) -> str:
     failure = ""
     try:
         consumer.wait_until_handled(GROUP[-1:])
-        answer = aws("sqs", "receive-message", "--queue-url", consumer.dlq, "--max-number-of-messages", "10", "--wait-time-seconds", "20")
-        expect("the DLQ", [json.loads(message["Body"])["id"] for message in answer.get("Messages", [])], ["poison"])
+        expect("the DLQ", consumer.receive_from_dlq(), ["poison"])
         expect("rows", consumer.request_rows(GROUP), GROUP[1:])
     except Failed as error:
         failure = str(error)

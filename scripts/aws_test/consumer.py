@@ -32,6 +32,12 @@ class Consumer:
         if answer.get("Failed"):
             raise Failed(f"SQS rejected a message: {answer['Failed'][0]['Code']}")
 
+    def receive_from_dlq(self, wait_seconds: int = 20) -> list[str]:
+        """Returns up to ten payments, which stay in the DLQ."""
+        options = ["--max-number-of-messages", "10", "--wait-time-seconds", str(wait_seconds)]
+        messages = aws("sqs", "receive-message", "--queue-url", self.dlq, *options).get("Messages", [])
+        return [json.loads(message["Body"])["id"] for message in messages]
+
     def batches(self, payments: list[str]) -> list[Batch]:
         """The deliveries of these payments, oldest first."""
         lines = [[item.split(":") for item in line] for line in self._log("batch")]

@@ -38,9 +38,9 @@ def create_consumers(record: Record, projects: dict[str, pathlib.Path], database
         "SecurityGroupIds": database["SecurityGroupId"],
         "AlarmTopicArn": "none",
     }
-    by_source = {"sqs": parameters, "fifo": parameters | {"FifoPriority": "progress"}}
-    stacks = {source: create_stack(record, source, folder / "packaged.yaml", by_source[source]) for source, folder in projects.items()}
-    return {source: wait_for_outputs(record, stack_id) for source, stack_id in stacks.items()}
+    by_name = {"sqs": parameters, "fifo": parameters | {"FifoPriority": "progress"}, "blocked": parameters}
+    stacks = {name: create_stack(record, name, folder / "packaged.yaml", by_name[name]) for name, folder in projects.items()}
+    return {name: wait_for_outputs(record, stack_id) for name, stack_id in stacks.items()}
 
 
 def create(record: Record, kind: str, name: str, *command: str) -> str:

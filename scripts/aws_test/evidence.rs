@@ -21,12 +21,15 @@ pub fn log_batch(event: LambdaEvent<InboxEvent>) -> LambdaEvent<InboxEvent> {
 }
 
 /// Runs the generated handler, and logs the payment's ID followed by all rows of the table. A flaky
-/// payment fails on its first delivery, after it has written its row.
+/// payment fails on its first delivery, after it has written its row. `blocked` always fails.
 pub async fn save(message: &Message<Payment>, tx: &mut PgConnection) -> Result<(), HandlerError> {
     crate::save(message, tx).await?;
     let id = &message.body.id;
     if id.starts_with("flaky") && message.receive_count().get() == 1 {
         return Err(std::io::Error::other("this payment fails once on purpose").into());
+    }
+    if id == "blocked" {
+        return Err(std::io::Error::other("this payment always fails on purpose").into());
     }
     let query = sqlx::query_scalar("SELECT id FROM payment ORDER BY position");
     let rows: Vec<String> = query.fetch_all(tx).await?;

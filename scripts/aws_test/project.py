@@ -7,18 +7,21 @@ import subprocess
 
 from .commands import INBOXCTL, ROOT, TARGET, Failed, run
 
+# The source of each project. The name of its stack ends with the key.
+SOURCES = {"sqs": "sqs", "fifo": "fifo", "blocked": "fifo"}
 
-def build_projects(folder: pathlib.Path) -> dict[str, pathlib.Path]:
-    """Returns the folder of each project by its source, sqs or fifo. Both get lambda-inbox from the last commit."""
+
+def build_projects(folder: pathlib.Path, names: list[str]) -> dict[str, pathlib.Path]:
+    """Returns the folder of each project by its name. All get lambda-inbox from the last commit."""
     if "INBOXCTL" not in os.environ:
         build(["cargo", "build", "--locked", "-p", "inboxctl"], ROOT, TARGET)
-    projects = {source: folder / f"payments-{source}" for source in ("sqs", "fifo")}
-    for source, project in projects.items():
-        run(INBOXCTL, "init", project, "--source", source, "--from", ROOT.as_uri())
+    projects = {name: folder / f"payments-{name}" for name in names}
+    for name, project in projects.items():
+        run(INBOXCTL, "init", project, "--source", SOURCES[name], "--from", ROOT.as_uri())
         add_evidence(project)
         make_database_disposable(project)
         deny_console_redrive(project)
-        if source == "fifo":
+        if name == "fifo":
             enable_poison_retry(project)
         command = ["cargo-lambda", "lambda", "build", "--release", "--arm64", "--lambda-dir", f"{project}/target/lambda"]
         build(command, project, TARGET / "deploy-rust")

@@ -7,8 +7,6 @@ from datetime import datetime
 
 from .commands import Failed
 
-# The test and its cleanup take up to 80 minutes.
-MINUTES_NEEDED = 90
 CREDENTIALS_ADVICE = """Use a profile whose credentials are renewed automatically, as after `aws login` or `aws sso login`:
   unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_CREDENTIAL_EXPIRATION
   AWS_PROFILE=NAME make test-aws
@@ -22,7 +20,7 @@ def remove_inbox_settings() -> None:
             del os.environ[name]
 
 
-def refuse_expiring_credentials() -> None:
+def refuse_expiring_credentials(minutes_needed: int) -> None:
     """Nothing renews exported credentials, and the cleanup can delete nothing once they have expired."""
     expiry = os.environ.get("AWS_CREDENTIAL_EXPIRATION")
     if not expiry or not os.environ.get("AWS_ACCESS_KEY_ID"):
@@ -32,8 +30,8 @@ def refuse_expiring_credentials() -> None:
         end = datetime.fromisoformat(re.sub(r"\.\d+", "", expiry.strip()).replace("Z", "+00:00"))
     except ValueError as error:
         raise Failed(f"AWS_CREDENTIAL_EXPIRATION is {expiry!r}; expected a time such as 2030-01-31T18:00:00Z") from error
-    if end.timestamp() < time.time() + MINUTES_NEEDED * 60:
-        problem = f"your exported credentials expire at {expiry}, but the test and its cleanup need {MINUTES_NEEDED} minutes"
+    if end.timestamp() < time.time() + minutes_needed * 60:
+        problem = f"your exported credentials expire at {expiry}, but the test and its cleanup need {minutes_needed} minutes"
         raise Failed(f"{problem}, so nothing was created\n{CREDENTIALS_ADVICE}")
 
 

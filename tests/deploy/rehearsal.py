@@ -136,10 +136,10 @@ class Rehearsal(unittest.TestCase):
         }
         self.stand_in.write_text(json.dumps(template))
 
-    def rehearse(self, answer: str = ACCOUNT, **variables: str) -> int:
+    def rehearse(self, answer: str = ACCOUNT, options: tuple[str, ...] = (), **variables: str) -> int:
         """Creates the decoys while the script waits for the answer. Returns its exit code."""
         with subprocess.Popen(
-            [ROOT / "scripts/test-aws"],
+            [ROOT / "scripts/test-aws", *options],
             env=self.environment | variables,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -171,7 +171,7 @@ class Rehearsal(unittest.TestCase):
         self.assertFalse(self.record().exists())
 
     def test_the_checks_pass_or_are_skipped_and_only_the_decoys_remain(self):
-        code = self.rehearse()
+        code = self.rehearse(options=("--blocked-group",))
         print(f"\n{self.table}")
         self.assertEqual(code, 0, self.output)
         skipped = [step for step, result in self.results.items() if result != "passed"]
@@ -179,8 +179,11 @@ class Rehearsal(unittest.TestCase):
             "Create the database and its VPC",
             "A queue policy can deny the console's redrive",
             "FIFO: a poison message reaches the DLQ alone, and the order holds",
+            "Blocked group: the age metric rises",
         ]
         self.assertEqual(skipped, only_on_aws)
+        self.assertIn("maxReceiveCount is 1000 again", self.table)
+        self.assertEqual(self.database.query("SELECT count(*) FROM payment WHERE id = 'blocked' OR id LIKE 'later-%'"), [(3,)])
         self.assertEqual(self.database.query("SELECT id FROM payment GROUP BY id HAVING count(*) > 1"), [])
         self.assertEqual(self.database.query("SELECT count(*) FROM payment WHERE id IN ('twice', 'old', 'new', 'flaky-0-0')"), [(4,)])
         self.assert_only_the_decoys_remain()
@@ -194,7 +197,7 @@ class Rehearsal(unittest.TestCase):
     def test_a_failed_deployment_is_reported_and_deleted(self):
         self.database.query(f"ALTER DATABASE {self.database.name} SET search_path = missing")
         self.assertEqual(self.rehearse(), 1)
-        self.assertRegex(self.table, r"Deploy both consumers \| FAILED \| Tables: .*your own SQL failed")
+        self.assertRegex(self.table, r"Deploy the consumers \| FAILED \| Tables: .*your own SQL failed")
         self.assertEqual((self.results["A duplicate has one effect"], self.results["Clean up"]), ("not run", "passed"))
         self.assertIn("the migration failed", "".join(file.read_text() for file in RECORDS.glob(f"{self.prefix}-*.log")))
         self.assert_only_the_decoys_remain()
@@ -202,7 +205,7 @@ class Rehearsal(unittest.TestCase):
     def test_ctrl_c_while_a_stack_is_being_created_deletes_everything(self):
         # A terminal sends Ctrl-C to the whole process group.
         self.assertEqual(self.rehearse(AFTER_CREATE="kill -INT 0"), 1)
-        self.assertEqual((self.results["Deploy both consumers"], self.results["Clean up"]), ("interrupted", "passed"), self.output)
+        self.assertEqual((self.results["Deploy the consumers"], self.results["Clean up"]), ("interrupted", "passed"), self.output)
         self.assert_only_the_decoys_remain()
 
     def test_the_cleanup_resumes_after_the_script_is_killed(self):

@@ -14,6 +14,7 @@ from unittest import mock
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "scripts"))
 
+from aws_test import blocked_group
 from aws_test.checks import GROUP, check_batches, poison_message
 from aws_test.commands import Failed, run, wait_for
 from aws_test.results import Results, Skipped
@@ -162,7 +163,8 @@ class Cleanup(WithStub):
     def test_without_a_record_the_refusal_names_what_to_look_for(self):
         for prefix in "lost", "":
             self.assertEqual(self.finish(self.start({}, "--cleanup", prefix)), 1)
-            self.assertIn(f"the bucket {prefix} and the stacks {prefix}-sqs, {prefix}-fifo and {prefix}-database", self.output)
+            stacks = f"{prefix}-sqs, {prefix}-fifo, {prefix}-blocked and {prefix}-database"
+            self.assertIn(f"the bucket {prefix} and the stacks {stacks}", self.output)
             self.assertFalse((self.folder / "calls").exists())
 
 
@@ -195,6 +197,19 @@ class Creation(WithStub):
             self.assertEqual(self.finish(self.start({})), 1)
             self.assertRegex(self.output, "^scripts/test-aws: .*(need 90 minutes|expected a time)")
             self.assertFalse((self.folder / "calls").exists())
+
+    def test_a_blocked_group_needs_credentials_that_last_longer(self):
+        self.export_credentials(200)
+        self.assertEqual(self.finish(self.start({}, "--blocked-group")), 1)
+        self.assertIn("need 240 minutes", self.output)
+
+    def test_the_blocked_groups_project_keeps_our_defaults(self):
+        self.install("cargo-lambda", f'#!/bin/sh\ncp template.yaml "{self.folder}/${{PWD##*/}}.yaml"\n')
+        self.finish(self.start({}, "--blocked-group"), "no")
+        self.assertRegex(self.output, "(?s)3 consumers.*about 190 minutes")
+        template = (self.folder / "payments-blocked.yaml").read_text()
+        self.assertRegex(template, "(?s)FifoQueue: true.*VisibilityTimeout: 360 .*BatchSize: 1 ")
+        self.assertNotIn("POISON_RETRY", template)
 
     def test_other_exported_credentials_are_accepted_with_a_warning_if_their_expiry_is_unknown(self):
         for form in "%FT%T+00:00", "":
@@ -354,6 +369,43 @@ class FifoOrder(unittest.TestCase):
         del batches[2]
         with self.assertRaisesRegex(Skipped, "lacks a delivery of fifo-10"):
             check_batches(batches)
+
+
+class BlockedGroup(unittest.TestCase):
+    """What SQS and Lambda might do on AWS, but MiniStack never does."""
+
+    FAILURES = tuple(("blocked", count) for count in range(1, 23))
+    LATER = (("later-1", 1), ("later-2", 1), ("later-3", 1))
+
+    @mock.patch("aws_test.blocked_group.EMULATOR_URL", None)
+    def age_metric(self, ages: list[int]) -> str:
+        consumer = mock.Mock(queue=QUEUE)
+        consumer.batches.return_value = [self.FAILURES[:6]]
+        # CloudWatch returns its data points in any order.
+        points = [{"Timestamp": f"2030-01-31T18:0{minute}:00Z", "Maximum": float(age)} for minute, age in enumerate(ages)][::-1]
+        with mock.patch("aws_test.blocked_group.aws", return_value={"Datapoints": points}) as aws, mock.patch("aws_test.blocked_group.say"):
+            report = blocked_group.age_metric(consumer)
+        self.assertEqual([call.args[0] for call in aws.call_args_list], ["cloudwatch"], "on AWS, the queue's settings must not change")
+        return report
+
+    def test_an_age_that_keeps_rising_passes(self):
+        self.assertIn("[1210, 1270, 1330, 1390, 1450]", self.age_metric([1210, 1270, 1330, 1390, 1450]))
+
+    def test_an_age_that_is_missing_zero_frozen_or_reset_fails(self):
+        for ages in [], [1210, 1500], [0] * 8, [1080] * 8, [130, 190, 250, 310, 10, 70, 140], [1210, 1270, 0, 0, 1450]:
+            with self.subTest(ages), self.assertRaisesRegex(Failed, "OldestMessageAlarm needs"):
+                self.age_metric(ages)
+
+    def test_later_messages_pass_only_at_their_first_receive_after_the_last_failure(self):
+        self.assertIn("at their first receive", blocked_group.check_later_deliveries([*self.FAILURES, *self.LATER]))
+        cases = {
+            "the poller received them too": [*self.FAILURES, *((payment, 17) for payment, _ in self.LATER)],
+            "they passed the failing message": [*self.FAILURES[:6], *self.LATER, *self.FAILURES[6:]],
+            "they changed their order": [*self.FAILURES, *self.LATER[::-1]],
+        }
+        for name, delivered in cases.items():
+            with self.subTest(name), self.assertRaises(Failed):
+                blocked_group.check_later_deliveries(delivered)
 
 
 if __name__ == "__main__":
