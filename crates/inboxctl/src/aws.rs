@@ -1,15 +1,23 @@
 //! Configures the AWS clients for a user's machine, where credentials can be slow to load and
-//! requests may have to go through a proxy.
+//! requests may have to go through a proxy. Also has the helpers that several commands use with them.
 
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, SdkConfig};
 use aws_credential_types::provider::error::CredentialsError;
 use aws_credential_types::provider::{self, ProvideCredentials, future};
-use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClient};
+use aws_sdk_lambda::error::ProvideErrorMetadata;
+use aws_sdk_lambda::operation::list_event_source_mappings::builders::ListEventSourceMappingsFluentBuilder;
+use aws_sdk_lambda::types::EventSourceMappingConfiguration as Mapping;
+use aws_sdk_sqs::config::{
+    Credentials, RuntimeComponents, SharedCredentialsProvider, SharedHttpClient,
+};
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use aws_smithy_http_client::{Builder, Connector, proxy::ProxyConfig};
+use aws_smithy_runtime_api::client::http::HttpConnectorSettings;
+use lambda_inbox::BoxError;
 use lambda_inbox_connect::aws::{NO_CREDENTIALS, OVERRIDE};
+use lambda_inbox_connect::chain;
 use lambda_inbox_connect::table::AWS_ENDPOINT_URL;
 use std::env::var;
 use std::time::{Duration, SystemTime};
@@ -20,6 +28,8 @@ use tokio::sync::Mutex;
 pub(crate) const ATTEMPTS_MAX: u32 = 7;
 /// The delay before the first retry. It doubles with each further retry.
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+/// The time limit for one attempt of a request.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a request, including its retries and the wait for credentials.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Credentials are loaded again this long before they expire.
@@ -35,7 +45,7 @@ pub(crate) fn configure_clients() {
         .with_initial_backoff(INITIAL_BACKOFF);
     let timeouts = TimeoutConfig::builder()
         .connect_timeout(Duration::from_secs(3))
-        .operation_attempt_timeout(Duration::from_secs(10))
+        .operation_attempt_timeout(ATTEMPT_TIMEOUT)
         .operation_timeout(OPERATION_TIMEOUT);
     let config = SdkConfig::builder()
         .behavior_version(BehaviorVersion::latest())
@@ -48,18 +58,49 @@ pub(crate) fn configure_clients() {
 
 /// Loads the credentials ahead of a step that has a short time limit. That step reports any error.
 pub(crate) async fn preload_credentials() {
-    _ = tokio::time::timeout(OPERATION_TIMEOUT, CachedCredentials.provide_credentials()).await;
+    _ = credentials().await;
+}
+
+/// Returns the credentials for a request that is not made with the SDK.
+pub(crate) async fn credentials() -> Result<Credentials, BoxError> {
+    let loaded = tokio::time::timeout(OPERATION_TIMEOUT, CachedCredentials.provide_credentials());
+    Ok(loaded
+        .await
+        .map_err(|_| "loading the AWS credentials timed out")??)
+}
+
+/// Returns a `map_err` closure that prefixes an SDK error with the IAM action, so that users can
+/// see which permission they may be missing.
+pub(crate) fn request_error<E: ProvideErrorMetadata + std::error::Error + 'static>(
+    action: &str,
+) -> impl Fn(E) -> BoxError {
+    move |error| {
+        let message = error.message().map_or_else(|| chain(&error), str::to_owned);
+        format!("{action} failed: {message}").into()
+    }
+}
+
+pub(crate) async fn list_mappings(
+    request: ListEventSourceMappingsFluentBuilder,
+) -> Result<Vec<Mapping>, BoxError> {
+    let mappings = request.into_paginator().items().send().try_collect().await;
+    mappings.map_err(request_error("lambda:ListEventSourceMappings"))
 }
 
 /// Returns a client that follows the proxy variables, which `Builder::build_https` would ignore.
 fn http_client() -> SharedHttpClient {
-    Builder::new().build_with_connector_fn(|settings, components| {
-        let mut connector = Connector::builder().tls_provider(Provider::Rustls(CryptoMode::Ring));
-        connector.set_proxy_config(proxy());
-        connector.set_connector_settings(settings.cloned());
-        connector.set_sleep_impl(components.and_then(|components| components.sleep_impl()));
-        connector.build()
-    })
+    Builder::new().build_with_connector_fn(connector)
+}
+
+pub(crate) fn connector(
+    settings: Option<&HttpConnectorSettings>,
+    components: Option<&RuntimeComponents>,
+) -> Connector {
+    let mut connector = Connector::builder().tls_provider(Provider::Rustls(CryptoMode::Ring));
+    connector.set_proxy_config(proxy());
+    connector.set_connector_settings(settings.cloned());
+    connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
+    connector.build()
 }
 
 /// Reads the proxy variables as the AWS CLI does. `ProxyConfig::from_env` would also follow

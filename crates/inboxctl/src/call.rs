@@ -8,6 +8,7 @@
 
 use crate::aws::{ATTEMPTS_MAX, INITIAL_BACKOFF, preload_credentials};
 use crate::print::{escape_strings, shell_quote_if_needed};
+use crate::store_variables;
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
@@ -16,6 +17,7 @@ use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::LogType;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use lambda_inbox_connect::{ConnectError, aws, table};
 use lambda_inbox_functions::{
     self as functions, FunctionError, NoConnection, calls, examine, inspect, overview, parked,
@@ -40,9 +42,22 @@ pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 /// `verify` found a problem.
 pub(crate) const EXIT_FAILURE: u8 = 3;
 
+/// The variable that stands in for `--stack`.
+pub(crate) const STACK_VARIABLE: &str = "LAMBDA_INBOX_STACK";
+
 /// Options that all commands accept. The help shows them only where they have an effect.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Common {
+    /// Use the functions and queues of this CloudFormation stack. The default is LAMBDA_INBOX_STACK
+    #[arg(
+        long,
+        global = true,
+        hide = true,
+        value_name = "NAME",
+        display_order = 99
+    )]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) stack: Option<String>,
     /// Run the command in this Lambda function, instead of connecting to DATABASE_URL
     #[arg(
         long,
@@ -55,6 +70,15 @@ pub(crate) struct Common {
     /// Print JSON
     #[arg(long, global = true, hide = true, display_order = 101)]
     pub(crate) json: bool,
+    /// The command's own `--consumer` option, which also chooses among the consumers of a stack.
+    #[arg(skip)]
+    pub(crate) consumer: Option<String>,
+    /// The name of the stack that is in use, whether it came from the option or the variable.
+    #[arg(skip)]
+    pub(crate) deployment: Option<String>,
+    /// Whether `function` was taken from the stack, and not passed by the user.
+    #[arg(skip)]
+    pub(crate) is_function_from_stack: bool,
 }
 
 /// The deployed function that runs a command. Migrations have their own function, because they need
@@ -100,28 +124,7 @@ calls! {
     functions::Migrate, FunctionKind::Migrate => functions::MigrateAnswer;
 }
 
-/// The commands that `--function` runs in the operate function.
-const OPERATE_COMMANDS: [&str; 9] = [
-    "calls", "causes", "explain", "failures", "outbox", "parked", "redrive", "relay", "status",
-];
-
 impl Common {
-    /// Adds `--function` to the commands that `advice` suggests, if this command has that option,
-    /// because they cannot reach the database without it either.
-    pub(crate) fn with_function(&self, advice: &str) -> String {
-        let Some(name) = self.function.as_deref().map(shell_quote_if_needed) else {
-            return advice.to_owned();
-        };
-        OPERATE_COMMANDS
-            .iter()
-            .fold(advice.to_owned(), |text, command| {
-                text.replace(
-                    &format!("inboxctl {command}"),
-                    &format!("inboxctl --function {name} {command}"),
-                )
-            })
-    }
-
     /// Runs a command in the Lambda function that `--function` names, or in this process if that
     /// option is not set. Unless `--json` is set, the strings in the response are escaped for the
     /// terminal.
@@ -178,13 +181,16 @@ fn describe_failure(name: &str, function: &FunctionKind, message: &str) -> Strin
 /// Returns whether the environment configures a Postgres database.
 pub(crate) fn has_database() -> bool {
     let settings = [table::DATABASE_URL, table::DB_HOST, table::DB_SECRET_ARN];
-    settings.iter().any(|setting| setting.in_env().is_some())
+    settings
+        .map(store_variables::get)
+        .iter()
+        .any(Option::is_some)
 }
 
 /// Returns whether the environment configures an inbox on Redis or DynamoDB.
 pub(crate) fn has_redis_or_dynamodb() -> bool {
     let stores = [table::REDIS_URL, table::DYNAMODB_TABLE];
-    stores.iter().any(|store| store.in_env().is_some())
+    stores.map(store_variables::get).iter().any(Option::is_some)
 }
 
 /// Describes the database in `DATABASE_URL` for the user, such as `shop on localhost`.
@@ -210,10 +216,10 @@ pub(crate) fn describe_database() -> String {
 pub(crate) fn has_retention() -> bool {
     // `LAMBDA_INBOX_RETENTION_PER_CONSUMER` is not enough, because the consumers that it does not
     // list would get the default retention.
-    table::RETENTION.in_env().is_some()
+    store_variables::get(table::RETENTION).is_some()
 }
 
-pub(crate) const NO_DATABASE: &str = "no database is configured: set DATABASE_URL, or, if this machine cannot reach the database, pass a \
+pub(crate) const NO_DATABASE: &str = "no database is configured: set DATABASE_URL, or, if this machine cannot reach the database, pass --stack, or a \
                            deployed function with --function; for an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE";
 
 /// Fails if no database is configured. If the login may need AWS credentials, this loads them

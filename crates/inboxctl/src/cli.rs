@@ -1,10 +1,12 @@
 //! Declares the commands and their options, and dispatches to them. Options that are passed on to a
 //! Lambda function unchanged are declared with their command's struct in `lambda-inbox-functions`.
 
-use crate::call::{Common, Error, has_database};
+use crate::call::{Common, Error, STACK_VARIABLE, has_database};
+use crate::commands::env::Env;
 use crate::commands::init::Init;
 use crate::commands::init::add::Add;
 use crate::commands::key::KeyCommand;
+use crate::commands::pause::{PAUSE_HELP, RESUME_HELP, Switch};
 use crate::commands::release::Release;
 use crate::commands::sandbox::Sandbox;
 use crate::commands::{
@@ -12,10 +14,13 @@ use crate::commands::{
     status,
 };
 use crate::doctor::Doctor;
+use crate::stack::Stack;
 use crate::ui::Ui;
 use crate::verify::Verify;
 use crate::{dynamodb, redis};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::builder::Resettable;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
@@ -23,7 +28,14 @@ use lambda_inbox_functions::redrive::{CausesRequest, Redrive};
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
 use std::process::ExitCode;
 
-const HELP: &str = "Commands connect to DATABASE_URL, or use the same variables as your consumer. If this machine cannot reach the database, use --function to run them in the deployed lambda-inbox-operate function, which requires lambda:InvokeFunction. Keep that function at the same version as inboxctl, because an older one may not report a failure. If the tables are too old for this release, only migrate and doctor can use them.
+const HELP: &str = "To work on a deployment, pass --stack NAME or set LAMBDA_INBOX_STACK. In a generated Terraform project, run eval \"$(terraform output -raw on_call)\" instead. Commands then find the consumer, its queues and its functions, and ignore DATABASE_URL and the other database variables. Options that you pass take precedence, and --consumer chooses among several consumers. Besides a command's own permissions, this needs:
+  cloudformation  DescribeStacks and ListStackResources, also on nested stacks, and
+                  GetTemplate if a CDK stack has several consumers
+  lambda          ListEventSourceMappings on *, GetFunctionConfiguration on the stack's
+                  functions, and InvokeFunction on its operate, migrate or prune function
+  sqs             GetQueueUrl and GetQueueAttributes
+
+Without a stack, commands connect to DATABASE_URL, or use the same variables as your consumer. If this machine cannot reach the database, use --function to run them in the deployed lambda-inbox-operate function, as --stack does. Keep that function at the same version as inboxctl, because an older one may not report a failure. If the tables are too old for this release, only migrate and doctor can use them.
 
 AWS credentials come from the environment, AWS_PROFILE or a role, as in the AWS CLI. A request waits for up to 30 seconds, and an invocation that might have run is never repeated. Three of the CLI's settings need a replacement:
   mfa_serial    eval \"$(aws configure export-credentials --profile NAME --format env)\"
@@ -55,13 +67,60 @@ impl Cli {
     /// Parses the command line. Exits the process if the arguments are invalid, or after printing
     /// the help or the version.
     pub(crate) fn from_arguments() -> Self {
-        let matches = Self::with_visible_options().get_matches();
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        let matches = Self::definition().get_matches();
+        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        if cli.command.stack_name(&cli.common).is_some() {
+            cli.common.consumer = consumer_option(&matches);
+        } else if let Err(error) = Self::with_visible_options().try_get_matches() {
+            // Without a stack, the options that it would have supplied are required.
+            _ = error.print();
+            eprintln!("To work on a deployment, pass --stack NAME or set {STACK_VARIABLE}.");
+            std::process::exit(error.exit_code());
+        }
+        cli
+    }
+
+    /// Returns the command-line definition in which a stack can supply the required options.
+    fn definition() -> clap::Command {
+        // The options keep their type, so an empty string stands for one that was left out.
+        let optional = |option: Arg| {
+            option
+                .required(false)
+                .default_value("")
+                .hide_default_value(true)
+        };
+        let independent = |option: Arg| option.requires(Resettable::Reset);
+        let consumer = Arg::new("consumer")
+            .long("consumer")
+            .value_name("NAME")
+            .display_order(99)
+            .help("Choose among the consumers of the stack");
+        Self::with_visible_options().mut_subcommands(|command| match command.get_name() {
+            "explain" => command.mut_arg("show_body", independent),
+            "forget" => command.mut_arg("consumer", optional),
+            "redrive" => command.mut_args(|option| match option.get_id().as_str() {
+                "from" | "to" | "consumer" => optional(option),
+                _ => option,
+            }),
+            "release" => command
+                .mut_arg("queue", optional)
+                .mut_arg("consumer", optional),
+            "parked" => command.mut_subcommands(|action| match action.get_name() {
+                "retry" | "drop" | "skip" => action.mut_arg("all", independent),
+                _ => action,
+            }),
+            "verify" => command
+                .mut_arg("consumer_function", optional)
+                .arg(&consumer),
+            "doctor" | "ui" | "status" | "reopen" | "migrate" | "relay" | "outbox" | "pause"
+            | "resume" | "env" => command.arg(&consumer),
+            _ => command,
+        })
     }
 
     /// Returns the command-line definition with the global options added to each command's help.
-    /// `--function` and `--json` are accepted everywhere but hidden, so each command that uses one
-    /// of them gets a visible copy.
+    /// `--stack`, `--function` and `--json` are accepted everywhere but hidden, so each command that
+    /// uses one of them gets a visible copy.
     fn with_visible_options() -> clap::Command {
         let root = Self::command();
         let global_options: Vec<_> = root
@@ -74,7 +133,9 @@ impl Cli {
             let used = global_options.iter().filter_map(|option| {
                 let visible = option.clone().hide(false);
                 match (name.as_str(), option.get_id().as_str()) {
-                    ("completions", _) | ("key" | "init" | "sandbox", "function") => None,
+                    ("completions", _)
+                    | ("key" | "init" | "add" | "sandbox", "stack")
+                    | ("key" | "init" | "sandbox" | "pause" | "resume" | "env", "function") => None,
                     ("add", "function") => Some(visible.value_name("ID").help(
                         "The consumer's logical ID, if several functions read SQS queues",
                     )),
@@ -90,6 +151,16 @@ impl Cli {
             command.args(used)
         })
     }
+}
+
+/// Returns the value of `--consumer`, which each command declares for itself.
+fn consumer_option(matches: &ArgMatches) -> Option<String> {
+    if let Some((_, matches)) = matches.subcommand() {
+        return consumer_option(matches);
+    }
+    let value = |id| matches.try_get_one::<String>(id).ok().flatten();
+    let name = value("consumer").or(value("consumers"));
+    name.filter(|name| !name.is_empty()).cloned()
 }
 
 #[derive(Debug, Subcommand)]
@@ -126,6 +197,13 @@ pub(crate) enum Command {
     #[command(after_help = causes::HELP)]
     Causes(CausesRequest),
     Release(Release),
+    /// Stop a consumer from reading messages
+    #[command(after_help = PAUSE_HELP)]
+    Pause(Switch),
+    /// Let a paused consumer read messages again
+    #[command(after_help = RESUME_HELP)]
+    Resume(Switch),
+    Env(Env),
     /// Delete a message's key, so that it can be processed again
     #[command(after_help = redis::insert_before_examples(forget::HELP, redis::UNSUPPORTED_HELP))]
     Forget {
@@ -182,7 +260,7 @@ pub(crate) enum Command {
     },
     /// Send the pending outbox messages now
     #[command(
-        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count.\n\nExample:\n  inboxctl relay --function my-stack-OperateFunction-AbCdEf"
+        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count.\n\nExample:\n  inboxctl relay --stack payments"
     )]
     Relay,
     /// List, retry or skip the messages that the outbox could not send
@@ -227,8 +305,35 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, common: &Common) -> Result<ExitCode, Error> {
+    /// Returns the stack that this command works on, from `--stack` or its variable.
+    pub(crate) fn stack_name(&self, common: &Common) -> Option<String> {
+        let is_local = matches!(
+            self,
+            Self::Migrate { print: true, .. }
+                | Self::Key(_)
+                | Self::Init(_)
+                | Self::Add(_)
+                | Self::Sandbox(_)
+                | Self::Completions { .. }
+        );
+        let checks_files = matches!(self, Self::Doctor(doctor) if doctor.has_files());
+        let variable = std::env::var(STACK_VARIABLE).ok();
+        let variable = variable.filter(|name| !name.is_empty() && !checks_files);
+        common.stack.clone().or(variable).filter(|_| !is_local)
+    }
+
+    pub(crate) async fn run(
+        self,
+        common: &Common,
+        stack: Option<&Stack>,
+    ) -> Result<ExitCode, Error> {
         self.check_engine_support(common)?;
+        let stack = || {
+            stack.unwrap_or_else(|| {
+                let message = format!("pass --stack NAME, or set {STACK_VARIABLE}\n");
+                clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
+            })
+        };
         match self {
             Self::Doctor(command) => command.run(common).await,
             Self::Verify(command) => Box::pin(command.run(common)).await,
@@ -243,6 +348,9 @@ impl Command {
             Self::Failures(command) => failures::run(common, command).await,
             Self::Causes(command) => causes::run(common, command).await,
             Self::Release(command) => Box::pin(command.run(common)).await,
+            Self::Pause(command) => command.run(common, stack(), false).await,
+            Self::Resume(command) => command.run(common, stack(), true).await,
+            Self::Env(_) => Box::pin(Env::run(common, stack())).await,
             Self::Forget { command, yes } => forget::run(common, command, yes).await,
             Self::Redrive {
                 command,
@@ -265,12 +373,7 @@ impl Command {
             Self::Completions { shell } => {
                 // `generate` panics if it cannot write.
                 let mut script = Vec::new();
-                clap_complete::generate(
-                    shell,
-                    &mut Cli::with_visible_options(),
-                    "inboxctl",
-                    &mut script,
-                );
+                clap_complete::generate(shell, &mut Cli::definition(), "inboxctl", &mut script);
                 print!("{}", String::from_utf8(script)?);
                 Ok(ExitCode::SUCCESS)
             }
@@ -290,6 +393,9 @@ impl Command {
             | Self::Sandbox(_)
             | Self::Redrive { .. }
             | Self::Release(_)
+            | Self::Pause(_)
+            | Self::Resume(_)
+            | Self::Env(_)
             | Self::Completions { .. } => {}
             Self::Explain { .. } | Self::Forget { .. }
                 if dynamodb::table_name(common).is_some() => {}

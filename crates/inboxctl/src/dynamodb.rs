@@ -3,6 +3,7 @@
 
 use crate::call::{Common, Error, aws_config, has_database, region};
 use crate::print::escape_for_terminal;
+use crate::store_variables;
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::types::AttributeValue::S;
 use lambda_inbox::dynamodb::{Client, item};
@@ -209,9 +210,7 @@ struct KeyItem {
 /// Returns the table that `explain`, `forget` and `redrive` use. Returns `None` if `--function` is
 /// set, because the command then runs in that Lambda function, which has its own settings.
 pub(crate) fn table_name(common: &Common) -> Option<String> {
-    DYNAMODB_TABLE
-        .in_env()
-        .filter(|_| common.function.is_none())
+    store_variables::get(DYNAMODB_TABLE).filter(|_| common.function.is_none())
 }
 
 pub(crate) fn client(region: String) -> Client {
@@ -223,7 +222,7 @@ pub(crate) fn client(region: String) -> Client {
 ///
 /// Fails instead if neither Postgres nor `--function` is configured.
 pub(crate) fn report_unsupported(common: &Common) -> Result<(), Error> {
-    if DYNAMODB_TABLE.in_env().is_none() {
+    if store_variables::get(DYNAMODB_TABLE).is_none() {
         return Ok(());
     }
     let note = format!("{DYNAMODB_TABLE} is set, but this command does not read DynamoDB");

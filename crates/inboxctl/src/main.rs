@@ -4,6 +4,7 @@
 #[macro_use]
 mod output;
 
+mod advice;
 mod aws;
 mod call;
 mod cli;
@@ -15,6 +16,9 @@ mod print;
 mod progress;
 mod prompt;
 mod redis;
+mod stack;
+mod stack_options;
+mod store_variables;
 mod text;
 mod ui;
 mod unknown_calls;
@@ -25,16 +29,28 @@ use std::process::ExitCode;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cli = cli::Cli::from_arguments();
+    let cli::Cli {
+        mut common,
+        command,
+    } = cli::Cli::from_arguments();
     init_logging();
     aws::configure_clients();
-    match cli.command.run(&cli.common).await.and_then(check_stdout) {
+    match run(&mut common, command).await.and_then(check_stdout) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("error: {}", lambda_inbox_connect::chain(&*error));
+            let message = lambda_inbox_connect::chain(&*error);
+            eprintln!("error: {}", common.with_stack(&message));
             ExitCode::from(call::EXIT_FAILURE)
         }
     }
+}
+
+async fn run(
+    common: &mut call::Common,
+    mut command: cli::Command,
+) -> Result<ExitCode, call::Error> {
+    let stack = Box::pin(stack_options::apply(common, &mut command)).await?;
+    command.run(common, stack.as_ref()).await
 }
 
 /// Returns the exit code of a command, which is a success only if its output was written too.

@@ -2,6 +2,7 @@
 //! Redis.
 
 use crate::call::{Common, Error, has_database};
+use crate::store_variables;
 use lambda_inbox_connect::table::REDIS_URL;
 
 /// Added to the help of commands that do not read Redis.
@@ -30,7 +31,7 @@ pub(crate) fn insert_before_examples(text: &str, sentence: &str) -> String {
 ///
 /// Fails instead if neither Postgres nor `--function` is configured.
 pub(crate) fn report_unsupported(common: &Common) -> Result<(), Error> {
-    if REDIS_URL.in_env().is_none() {
+    if store_variables::get(REDIS_URL).is_none() {
         return Ok(());
     }
     let note = format!("{REDIS_URL} is set, but this command does not read Redis");

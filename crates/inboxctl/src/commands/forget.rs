@@ -11,10 +11,10 @@ pub(crate) const HELP: &str = "Use this only if a message must be processed agai
 
 If the handler publishes messages, first read docs/guide/repairs.md#reprocess-a-message, or the next consumer may process them twice. The results of `once` are kept.
 
-For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. Pass --source if the key is not the MessageId.
+For an inbox on DynamoDB, pass --stack or set LAMBDA_INBOX_DYNAMODB_TABLE. Pass --source if the key is not the MessageId.
 
 Example:
-  inboxctl forget --consumer payments order-7";
+  inboxctl forget --stack payments order-7";
 
 pub(crate) async fn run(common: &Common, command: Forget, yes: bool) -> Result<ExitCode, Error> {
     let dynamodb = DynamoDbKeys::from_env(common).await?;

@@ -9,13 +9,14 @@ use lambda_inbox_store::{Schema, migration_script};
 use std::process::ExitCode;
 
 pub(crate) const HELP: &str =
-    "To migrate through Lambda, pass the name of your migrate function to --function. That function may also create your application's tables. If you use the time-ordered layout, pass --time-ordered.
+    "To migrate through Lambda, pass --stack, or the name of your migrate function to --function. That function may also create your application's tables. If you use the time-ordered layout, pass --time-ordered.
 
 Each run transfers the inbox's tables, sequences and functions to the owner of the inbox table, so an administrator can also migrate, as a superuser or as a member of that role.
 
 The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or see docs/upgrading-older-releases.md#migrations-that-block-other-sessions.
 
 Examples:
+  inboxctl migrate --stack payments
   DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate
   inboxctl migrate --print | psql -q -v ON_ERROR_STOP=1 shop";
 
@@ -43,10 +44,10 @@ pub(crate) async fn run(common: &Common, command: Migrate, yes: bool) -> Result<
 /// Implements `--print`, which prints the script for the configured schema without connecting to
 /// the database.
 pub(crate) fn print_script(common: &Common) -> Result<ExitCode, Error> {
-    if common.function.is_some() {
+    if common.function.is_some() || common.stack.is_some() {
         return Err(
-            "--print does not invoke a function: remove --function, and set LAMBDA_INBOX_SCHEMA if \
-             you do not use the default schema"
+            "--print does not invoke a function: remove --function or --stack, and set \
+             LAMBDA_INBOX_SCHEMA if you do not use the default schema"
                 .into(),
         );
     }

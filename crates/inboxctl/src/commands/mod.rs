@@ -3,6 +3,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod causes;
+pub(crate) mod env;
 pub(crate) mod explain;
 pub(crate) mod failures;
 pub(crate) mod forget;
@@ -11,6 +12,7 @@ pub(crate) mod key;
 pub(crate) mod migrate;
 pub(crate) mod outbox;
 pub(crate) mod parked;
+pub(crate) mod pause;
 pub(crate) mod prune;
 pub(crate) mod redrive;
 pub(crate) mod release;

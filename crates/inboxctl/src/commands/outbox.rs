@@ -66,7 +66,7 @@ Before --resend-to, check the new queue's policy and mapping. Resent messages ar
      the attribute inbox-id.
 
 Examples:
-  inboxctl outbox
+  inboxctl outbox --stack payments
   inboxctl outbox --retry 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
 
 pub(crate) async fn run(
@@ -82,7 +82,7 @@ pub(crate) async fn run(
     let answer = common.call(&command).await?;
     match common.json {
         true => print::json(&answer)?,
-        false => print_text(&answer),
+        false => print_text(common, &answer),
     }
     let requested = command.retry.len() + command.skip.len();
     let has_unknown_ids = !command.retry_all && answer.retried + answer.skipped < requested as u64;
@@ -103,7 +103,7 @@ fn confirmation_prompt(command: &OutboxCommand) -> Option<String> {
     }
 }
 
-fn print_text(answer: &OutboxAnswer) {
+fn print_text(common: &Common, answer: &OutboxAnswer) {
     for (count, text) in [
         (answer.retried, "will be retried"),
         (answer.skipped, "will never be sent"),
@@ -115,10 +115,9 @@ fn print_text(answer: &OutboxAnswer) {
     }
     let unsent = &answer.unsent;
     if unsent.is_empty() {
-        println!(
-            "Nothing in the outbox has failed. Messages may still be waiting to be sent: `inboxctl \
-             doctor` reports old ones, and `inboxctl relay` sends them."
-        );
+        let advice = "Nothing in the outbox has failed. Messages may still be waiting to be sent: \
+            `inboxctl doctor` reports old ones, and `inboxctl relay` sends them.";
+        println!("{}", common.with_stack(advice));
     }
     for message in unsent {
         println!(
@@ -128,8 +127,9 @@ fn print_text(answer: &OutboxAnswer) {
     }
     if unsent.len() >= LIST_LIMIT {
         println!(
-            "Only {LIST_LIMIT} messages are listed, and there may be more. `inboxctl status` shows \
-             the number of unsent messages."
+            "Only {LIST_LIMIT} messages are listed, and there may be more. `{}` shows \
+             the number of unsent messages.",
+            common.with_stack("inboxctl status")
         );
     }
 }

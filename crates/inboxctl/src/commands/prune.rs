@@ -10,10 +10,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 pub(crate) const HELP: &str =
-    "To prune through Lambda, pass the name of your lambda-inbox-prune function to --function.
+    "To prune through Lambda, pass --stack, or the name of your lambda-inbox-prune function to --function.
 
 Examples:
-  inboxctl prune --dry-run --function my-stack-PruneFunction-AbCdEf
+  inboxctl prune --stack payments --dry-run
   inboxctl prune --consumer payments --retention 28d --source-retention 18d";
 
 /// The error for a local prune if no retention is configured. We do not fall back to the default,

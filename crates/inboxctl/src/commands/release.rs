@@ -50,10 +50,10 @@ Example:
 pub(crate) struct Release {
     /// The FIFO queue, by name, URL or ARN
     #[arg(long, value_name = "QUEUE")]
-    queue: String,
+    pub(crate) queue: String,
     /// The consumer that reads the queue
     #[arg(long, value_name = "NAME")]
-    consumer: String,
+    pub(crate) consumer: String,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,

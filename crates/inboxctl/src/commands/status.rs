@@ -24,7 +24,7 @@ pub(crate) const HELP: &str =
     "The command reads up to about 10,000 rows for each figure, so 10000+ means that there may be more.
 
 Example:
-  inboxctl status --watch";
+  inboxctl status --stack payments --watch";
 
 /// The JSON output. `unknown_calls` is `null` if the calls were not counted.
 #[derive(Serialize)]

@@ -23,6 +23,7 @@ pub(crate) use output::print;
 
 use crate::call::{Common, Error, has_database};
 use crate::print::pluralize;
+use crate::store_variables;
 use clap::Args;
 use input::{aws, paths};
 use lambda_inbox_connect::table::{DYNAMODB_TABLE, REDIS_URL};
@@ -44,7 +45,7 @@ pub(crate) const EXIT_FINDINGS: u8 = 1;
 pub(crate) struct Doctor {
     /// Template files or names of deployed functions. To check a queue that has no Lambda consumer, pass its ARN
     #[arg(value_name = "FILE|FUNCTION")]
-    functions: Vec<String>,
+    pub(crate) functions: Vec<String>,
     /// A SAM or CloudFormation template, a cdk.out folder, or a Terraform plan in JSON. Use - for standard input
     #[arg(long, value_name = "FILE")]
     template: Vec<PathBuf>,
@@ -72,6 +73,8 @@ enum Format {
 
 const HELP: &str = "The doctor finds settings that lose, duplicate or delay messages, and explains how to fix them. It changes nothing.
 
+With --stack, it checks the deployed consumers, their prune function and the database. If you pass a file, LAMBDA_INBOX_STACK is ignored.
+
 It follows exports, imports and nested stacks across the given files. If a name contains an unknown value and only one resource could match, the doctor assumes that resource is meant. To supply the value, pass --parameter, which also accepts AWS::Region, AWS::AccountId and AWS::StackName. Pull request annotations need a file, so do not pipe a plan to standard input for them.
 
 It recognises lambda-inbox by a function's LAMBDA_INBOX_ variables. Its estimate of database connections includes only SQS event source mappings.
@@ -91,6 +94,7 @@ Notes do not affect the exit code. The codes of findings stay the same across re
 Examples:
   inboxctl doctor *.yaml --format github
   inboxctl doctor cdk.out --accept 'mapping-disabled=We enable it after the import'
+  inboxctl doctor --stack payments
   inboxctl doctor payments payments-prune --function payments-operate
   DATABASE_URL=postgres://localhost/shop inboxctl doctor
   inboxctl doctor --template template.yaml --parameter SourceQueue=fifo
@@ -130,6 +134,10 @@ impl Doctor {
             ignores_environment: true,
             ..Self::new(functions)
         }
+    }
+
+    pub(crate) fn has_files(&self) -> bool {
+        !self.template.is_empty() || self.functions.iter().any(|name| paths::is_path(name))
     }
 
     /// Runs all checks, prints the report and returns the exit code. If a request failed, returns
@@ -173,12 +181,12 @@ impl Doctor {
             Err(error) if deployments.is_empty() => return Err(error),
             Err(error) => (None, Some(lambda_inbox_connect::chain(&*error))),
         };
-        let redis_url = REDIS_URL.in_env().filter(|_| !self.ignores_environment);
+        let redis_url = store_variables::get(REDIS_URL).filter(|_| !self.ignores_environment);
         if let Some(url) = &redis_url {
             lambda_inbox_connect::check_environment()?;
             report.add(redis::check(url).await);
         }
-        let table = DYNAMODB_TABLE.in_env().filter(|_| self.uses_environment());
+        let table = store_variables::get(DYNAMODB_TABLE).filter(|_| self.uses_environment());
         if let Some(name) = &table {
             let (table, unchecked) = aws::read_key_table(name).await?;
             report.findings.extend(rules::dynamodb::check_table(&table));
@@ -248,10 +256,10 @@ impl Doctor {
         if common.function.is_some() || (self.uses_environment() && has_database()) {
             return Ok(Some(common.call(&Examine::default()).await?));
         }
-        let other_engine = REDIS_URL.in_env().or(DYNAMODB_TABLE.in_env());
+        let other_engine = store_variables::get(REDIS_URL).or(store_variables::get(DYNAMODB_TABLE));
         if self.template.is_empty() && self.functions.is_empty() && other_engine.is_none() {
             return Err(
-                "pass a function or a template, or set DATABASE_URL: see `inboxctl doctor --help`"
+                "pass a function or a template, or --stack, or set DATABASE_URL: see `inboxctl doctor --help`"
                     .into(),
             );
         }

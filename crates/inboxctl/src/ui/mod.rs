@@ -27,10 +27,10 @@ use tokio::sync::Mutex;
 pub(crate) struct Ui {
     /// Show the backlog and DLQ messages of a consumer's queue, given by name, URL or ARN
     #[arg(long, value_name = "CONSUMER=QUEUE", value_parser = parse_pair)]
-    queue: Vec<(String, String)>,
+    pub(crate) queue: Vec<(String, String)>,
     /// Show CloudWatch's duplicate count and the doctor's findings for a consumer's function
     #[arg(long, value_name = "CONSUMER=FUNCTION", value_parser = parse_pair)]
-    consumer_function: Vec<(String, String)>,
+    pub(crate) consumer_function: Vec<(String, String)>,
     /// The kind of key that a consumer uses, as for `redrive --key`. Required to redrive to a FIFO queue
     #[arg(long, value_name = "CONSUMER=KEY", value_parser = parse_key)]
     key: Vec<(String, KeyKind)>,
@@ -48,12 +48,12 @@ pub(crate) struct Ui {
     no_open: bool,
 }
 
-const HELP: &str = "Only this machine can reach the page, and only with the token in its address. On a shared machine, pass --no-open, because other users could read the token from the browser's command line. Each action is logged on standard error. Pass --queue, --consumer-function and --key once for each consumer.
+const HELP: &str = "Only this machine can reach the page, and only with the token in its address. On a shared machine, pass --no-open, because other users could read the token from the browser's command line. Each action is logged on standard error. Pass --queue, --consumer-function and --key once for each consumer. --stack sets the first two.
 
 Besides the doctor's permissions, you need cloudwatch:GetMetricData, sqs:GetQueueUrl and sqs:GetQueueAttributes, and on the dead-letter queue sqs:ReceiveMessage and sqs:ChangeMessageVisibility. Viewing DLQ messages hides them for a few seconds and raises their receive count, even with --read-only.
 
 Examples:
-  inboxctl ui
+  inboxctl ui --stack payments
   inboxctl ui --function payments-operate --queue payments=orders --read-only";
 
 /// Parses an option of the form `CONSUMER=VALUE`.
@@ -89,7 +89,7 @@ struct App {
 }
 
 /// Looks up a consumer's value in a repeatable `CONSUMER=VALUE` option.
-fn value_for<'a, T>(option: &'a [(String, T)], consumer: &str) -> Option<&'a T> {
+pub(crate) fn value_for<'a, T>(option: &'a [(String, T)], consumer: &str) -> Option<&'a T> {
     let found = option.iter().find(|(name, _)| name == consumer);
     found.map(|(_, value)| value)
 }
@@ -124,8 +124,8 @@ impl Ui {
             // Set `json` to disable terminal escaping. The browser needs the strings unchanged,
             // because it sends some of them back.
             common: Common {
-                function: common.function.clone(),
                 json: true,
+                ..common.clone()
             },
             options: self,
             dlq_lock: Mutex::default(),
@@ -184,12 +184,17 @@ impl App {
         }
     }
 
-    /// Returns the name of the UI's data source, which is the Lambda function in `--function`, or
-    /// else the database.
+    /// Returns the name of the UI's data source, which is the stack, the Lambda function in
+    /// `--function`, or else the database.
     fn data_source_name(&self) -> String {
-        self.common
-            .function
-            .clone()
+        let Common {
+            deployment,
+            function,
+            ..
+        } = self.common.clone();
+        deployment
+            .filter(|_| self.common.is_function_from_stack)
+            .or(function)
             .unwrap_or_else(describe_database)
     }
 }

@@ -2,9 +2,10 @@
 //! accepted the notification.
 
 use super::metrics::{NAMESPACE, function_dimension};
-use super::report::{CheckResult, Problem, confirm_risk, request_error};
+use super::report::{CheckResult, Problem, confirm_risk};
 use super::target::Target;
 use super::wait::poll_until_found;
+use crate::aws::request_error;
 use aws_sdk_cloudwatch::types::{
     AlarmHistoryItem, HistoryItemType, MetricAlarm, ScanBy, StateValue,
 };

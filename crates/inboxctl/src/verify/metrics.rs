@@ -1,9 +1,10 @@
 //! Checks that CloudWatch extracts a metric from the log line that the inbox writes for a probe (a
 //! test message).
 
-use super::report::{CheckResult, Problem, request_error};
+use super::report::{CheckResult, Problem};
 use super::target::Target;
 use super::wait::poll_until_found;
+use crate::aws::request_error;
 use aws_sdk_cloudwatch::types::{Dimension, Statistic};
 use humantime::format_duration;
 use std::time::{Duration, SystemTime};

@@ -33,13 +33,13 @@ use std::time::{Duration, SystemTime};
 pub(crate) struct Verify {
     /// Your Lambda function that reads the queue. If its mapping invokes an alias, write NAME:ALIAS
     #[arg(value_name = "CONSUMER_FUNCTION")]
-    consumer: String,
+    pub(crate) consumer_function: String,
     /// The Lambda function that prunes the consumer's keys. It is invoked for a dry run
     #[arg(long, value_name = "PRUNE_FUNCTION")]
-    prune: Option<String>,
+    pub(crate) prune: Option<String>,
     /// The queue, if the consumer reads several
     #[arg(long, value_name = "QUEUE")]
-    queue: Option<String>,
+    pub(crate) queue: Option<String>,
     /// Also simulate an outage, which fails one invocation, and fire a test alarm. This notifies whoever is on call
     #[arg(long)]
     alarm: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Verify {
 
 const HELP: &str = "A probe is a test message that commits only its key. The inbox never passes it to your handler. The consumer needs the variable LAMBDA_INBOX_PROBES=on.
 
-The command uses up to three Lambda functions:
+The command uses up to three Lambda functions, which --stack finds for you:
   CONSUMER_FUNCTION  your function with the inbox, which receives the probes
   --prune            the function that deletes old keys
   --function         the lambda-inbox-operate function, which is used to check the database
@@ -90,6 +90,7 @@ Only lambda:GetFunctionConfiguration and lambda:ListEventSourceMappings are requ
 ListEventSourceMappings, ListFunctions, DescribeAlarms and GetMetricStatistics need the resource *. Allow the other Lambda actions on the functions that you name, and GetFunctionConfiguration also on any function that the inbox's alarms watch.
 
 Examples:
+  inboxctl verify --stack payments
   inboxctl verify payments-function --prune payments-prune
   inboxctl verify payments-function:live --alarm --yes --json >report.json
 
@@ -114,9 +115,12 @@ const PROBE_PREREQUISITES: [&str; 4] = ["function", "commit", "response", "batch
 
 impl Verify {
     pub(crate) async fn run(&self, common: &Common) -> Result<ExitCode, Error> {
-        let target = Target::find(&self.consumer, self.queue.as_deref()).await?;
+        let target = Target::find(&self.consumer_function, self.queue.as_deref()).await?;
         let mut report = Report::new(common.json);
-        let functions = [&self.consumer].into_iter().chain(&self.prune).cloned();
+        let functions = [&self.consumer_function]
+            .into_iter()
+            .chain(&self.prune)
+            .cloned();
         let doctor = Doctor::for_deployed(functions.collect(), self.accept.clone());
         let notifications = settings::check(&mut report, &doctor, &target, common).await;
         report.add("dlq", dead_letters::check(&target).await);

@@ -1,9 +1,10 @@
 //! Builds probes (test messages), and runs the checks that send them to the function or its queue.
 
 use super::consumer::{Consumer, InboxAnswer, SEE_LOG_HINT, Warnings};
-use super::report::{CheckResult, Problem, request_error};
+use super::report::{CheckResult, Problem};
 use super::target::Target;
 use super::wait::poll_until_found;
+use crate::aws::request_error;
 use crate::call::Error;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
 use humantime::format_duration;

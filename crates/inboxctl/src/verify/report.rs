@@ -5,7 +5,6 @@ use crate::call::{EXIT_FAILURE, Error};
 use crate::doctor::EXIT_FINDINGS;
 use crate::doctor::print::escape_for_ci;
 use crate::prompt::ask;
-use aws_sdk_lambda::error::ProvideErrorMetadata;
 use clap::builder::styling::AnsiColor;
 use lambda_inbox_connect::chain;
 use regex_lite::Regex;
@@ -43,17 +42,6 @@ impl Problem {
 impl From<Error> for Problem {
     fn from(error: Error) -> Self {
         Self::NotChecked(chain(&*error))
-    }
-}
-
-/// Returns a `map_err` closure that prefixes an SDK error with the IAM action, so that users can
-/// see which permission they may be missing.
-pub(super) fn request_error<E: ProvideErrorMetadata + std::error::Error + 'static>(
-    action: &str,
-) -> impl Fn(E) -> Error {
-    move |error| {
-        let message = error.message().map_or_else(|| chain(&error), str::to_owned);
-        format!("{action} failed: {message}").into()
     }
 }
 

@@ -1,12 +1,12 @@
 //! Reads the configuration of the consumer function and its queue from AWS, and checks that a probe
 //! (a test message) can reach only that function.
 
-use super::report::{CheckResult, Problem, request_error};
+use super::report::{CheckResult, Problem};
+use crate::aws::{list_mappings, request_error};
 use crate::call::{Error, aws_config, region};
 use crate::doctor::parts::{Environment, account_id, are_in_different_accounts, function_name};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
-use aws_sdk_lambda::operation::list_event_source_mappings::builders::ListEventSourceMappingsFluentBuilder;
 use aws_sdk_lambda::types::{
     EnvironmentResponse, EventSourceMappingConfiguration as Mapping, FunctionResponseType,
     LastUpdateStatus,
@@ -329,13 +329,6 @@ impl Target {
         let uuid = self.mapping.uuid().unwrap_or_default();
         format!("aws lambda update-event-source-mapping --region {region} --uuid {uuid} {options}")
     }
-}
-
-async fn list_mappings(
-    request: ListEventSourceMappingsFluentBuilder,
-) -> Result<Vec<Mapping>, Error> {
-    let mappings = request.into_paginator().items().send().try_collect().await;
-    mappings.map_err(request_error("lambda:ListEventSourceMappings"))
 }
 
 /// Selects the function's SQS mapping, using `queue` if the function reads several queues.

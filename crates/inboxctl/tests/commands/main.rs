@@ -42,6 +42,8 @@ mod session_pooler;
 mod shared_names;
 mod slips;
 mod sources;
+mod stack;
+mod stack_account;
 mod stored;
 mod support;
 mod ui;

@@ -57,6 +57,7 @@ fn run(arguments: &[&str], url: Option<&str>, input: &[u8], more: &[(&str, &str)
     let mut command = Command::new(env!("CARGO_BIN_EXE_inboxctl"));
     // The tests' own environment has a DATABASE_URL too.
     command.env_remove("DATABASE_URL").args(arguments);
+    command.env_remove("LAMBDA_INBOX_STACK");
     command.env_remove("LAMBDA_INBOX_REDIS_URL");
     command.env_remove("LAMBDA_INBOX_DYNAMODB_TABLE");
     command.envs(url.map(|url| ("DATABASE_URL", url)));

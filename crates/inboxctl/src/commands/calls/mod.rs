@@ -36,7 +36,7 @@ status, explain, doctor and redrive also mention unknown calls if their database
     keys. explain lists every call that its message has made, including the finished ones.
 
 Examples:
-  inboxctl calls
+  inboxctl calls --stack payments
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result ch_3PqK8w
   inboxctl calls done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e --result-json '{\"id\": \"ch_3PqK8w\"}'
   inboxctl calls not-done 0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e

@@ -252,7 +252,8 @@ pub(super) async fn run(
     } else if command.dry_run {
         println!("{}{effect}", format_calls(&calls, "would be", outcome));
     } else {
-        println!("{}{REDRIVE_HINT}", format_calls(&calls, "is", outcome));
+        let hint = common.with_stack(REDRIVE_HINT);
+        println!("{}{hint}", format_calls(&calls, "is", outcome));
     }
     match attempts.len() - calls.len() {
         0 => Ok(ExitCode::SUCCESS),

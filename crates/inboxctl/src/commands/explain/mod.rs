@@ -15,14 +15,14 @@ use lambda_inbox_functions::parked::ParkedRecord;
 use std::cell::Cell;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "Shows when the message was processed, by which delivery, and which calls it has made with `once`. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --queue, the command also searches the DLQ, even if there is no database to read. The JSON then has only `id` and `queue`, and the exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
+pub(crate) const HELP: &str = "Shows when the message was processed, by which delivery, and which calls it has made with `once`. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --stack or --queue, the command also searches the DLQ, even if there is no database to read. The JSON then has only `id` and `queue`, and the exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
 
 UUIDs are not case-sensitive, but any other ID must match exactly.
 
-For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE and pass --consumer. There you must search by the exact key, and failed attempts are only in the function's log.
+For an inbox on DynamoDB, pass --stack, or set LAMBDA_INBOX_DYNAMODB_TABLE and pass --consumer. There you must search by the exact key, and failed attempts are only in the function's log.
 
 Examples:
-  inboxctl explain order-7
+  inboxctl explain order-7 --stack orders
   inboxctl explain 059f36b4-87a3-44ab-83d2-661975830a7d --queue orders";
 
 pub(crate) async fn run(
@@ -100,10 +100,11 @@ pub(crate) async fn run(
     }
     match common.json {
         true => print::json(&WithParked { answer, parked })?,
-        false => print!(
-            "{}",
-            timeline::format_story(&answer, &parked.unwrap_or_default(), dynamodb.is_some())
-        ),
+        false => {
+            let parked = parked.unwrap_or_default();
+            let story = timeline::format_story(&answer, &parked, dynamodb.is_some());
+            print!("{}", common.with_stack(&story));
+        }
     }
     if dynamodb.is_none() {
         unknown_calls::print_note(common, consumer.as_deref()).await;

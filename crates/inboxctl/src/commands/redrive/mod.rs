@@ -14,6 +14,7 @@ use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print;
 use crate::progress::Progress;
 use crate::prompt::ask;
+use crate::store_variables;
 use crate::unknown_calls;
 use clap::error::ErrorKind;
 use lambda_inbox::redis::KeyReader;
@@ -38,7 +39,9 @@ A message is older than it appears if the SQS console redrove it, if it was sent
 
 A message also stays if it came from another queue than --to, if another consumer has processed it, or if an earlier message of its FIFO group stays. If several consumers share the queue, name the one that failed, because messages that it has processed may be deleted.
 
-If you cannot reach the database, pass --function. Without an operate function, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute. If the prune recently ran with a shorter retention, pass that one.
+With --stack, the queues, the consumer and the operate function come from the stack. Only your code shows the kind of key, so a FIFO queue still needs --key, except in a dry run.
+
+If you cannot reach the database, pass --stack or --function. Without an operate function, pass --key other and, unless the stack shows it, the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute. If the prune recently ran with a shorter retention, pass that one.
 
 If a --skip value is not a valid MessageId, nothing is moved. If it is valid but matches no message in the DLQ, you get a warning before the confirmation prompt. With --yes, the warning comes after the redrive.
 
@@ -46,7 +49,7 @@ For messages from an outbox, use --key message-id. On a FIFO queue, messages kee
 
 SQS allows ten attributes per message. A message that already has ten has no room for its original MessageId, so it stays in the DLQ. --key other redrives it anyway, which is safe only if the consumer's key is not the MessageId.
 
-For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked.
+For an inbox on DynamoDB, pass --stack or set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked. --stack reads it from the consumer's LAMBDA_INBOX_RETENTION.
 
 Even with --function, you need sqs:SendMessage on the queue, and sqs:ReceiveMessage, sqs:DeleteMessage, sqs:ChangeMessageVisibility and sqs:GetQueueAttributes on the DLQ. With ARNs, you also need sqs:GetQueueUrl. With customer managed keys, you need kms:Decrypt on the DLQ's key, and kms:GenerateDataKey and kms:Decrypt on the queue's. A dry run does not test all of these.
 
@@ -54,7 +57,8 @@ It is always safe to run the command again. The exit code is 3 if SQS refuses a 
 
 To confirm that a redriven message was processed, pass its key to `inboxctl explain`. For the MessageIds that --only and --skip take, add --json to the dry run.
 
-Example:
+Examples:
+  inboxctl redrive --stack orders --dry-run
   inboxctl redrive --from arn:aws:sqs:eu-central-1:111122223333:orders-dead \\
     --to arn:aws:sqs:eu-central-1:111122223333:orders --consumer orders --dry-run";
 
@@ -183,7 +187,8 @@ fn warn_about_result(input: &Redrive, report: &Redriven) {
 
 /// Returns whether the command looks up keys in Redis or DynamoDB, which record no retention.
 fn reads_redis_or_dynamodb(common: &Common) -> bool {
-    let reads_redis = REDIS_URL.in_env().is_some() && common.function.is_none() && !has_database();
+    let reads_redis =
+        store_variables::get(REDIS_URL).is_some() && common.function.is_none() && !has_database();
     reads_redis || dynamodb::table_name(common).is_some()
 }
 
@@ -281,7 +286,7 @@ async fn dynamodb_or_redis(common: &Common, consumer: &str) -> Result<Option<Key
     let table = dynamodb::DynamoDbKeys::from_env(common)
         .await?
         .map(Arc::new);
-    let redis = REDIS_URL.in_env().map(|url| Arc::new(KeyReader::new(&url)));
+    let redis = store_variables::get(REDIS_URL).map(|url| Arc::new(KeyReader::new(&url)));
     let lookup: Box<IsDone> = match (table, redis) {
         (Some(keys), _) => Box::new(move |consumer, key| {
             let keys = Arc::clone(&keys);
@@ -294,7 +299,7 @@ async fn dynamodb_or_redis(common: &Common, consumer: &str) -> Result<Option<Key
             let keys = Arc::clone(&keys);
             Box::pin(async move { keys.is_done(&consumer, &key).await })
         }),
-        (None, None) if DYNAMODB_TABLE.in_env().is_some() => {
+        (None, None) if store_variables::get(DYNAMODB_TABLE).is_some() => {
             return Err(format!("with --function, this command ignores {DYNAMODB_TABLE}").into());
         }
         (None, None) => return Ok(None),

@@ -1,0 +1,145 @@
+//! `inboxctl pause` and `inboxctl resume`: disable or enable a consumer's event source mappings.
+
+use crate::aws::request_error;
+use crate::call::{Common, Error, aws_config};
+use crate::print::{self, format_time};
+use crate::progress::Progress;
+use crate::prompt::ask;
+use crate::stack::{Reader, Stack};
+use aws_sdk_lambda::Client;
+use aws_sdk_lambda::error::ProvideErrorMetadata;
+use clap::Args;
+use lambda_inbox::address::name_of;
+use lambda_inbox_connect::chain;
+use lambda_inbox_functions::duration::show;
+use serde_json::json;
+use std::io::{IsTerminal, stdin};
+use std::process::ExitCode;
+use std::time::{Duration, Instant, SystemTime};
+
+pub(crate) const PAUSE_HELP: &str = "Disables all of the consumer's event source mappings, including those of its aliases, and waits until Lambda reports them as disabled. Paused messages don't use up their receives, but they still expire.
+
+Invocations that have already started continue for up to the function's timeout, so wait until the printed time before you repair data. A deployment can enable the mappings again, and each Terraform apply does unless you set `mapping = { enabled = false }`.
+
+You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and the permissions for --stack in `inboxctl --help`. It is safe to run the command again.
+
+Example:
+  inboxctl pause --stack payments";
+
+pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. If a FIFO queue has messages in its DLQ, first see docs/runbooks/redrive.md#recover-a-fifo-queue-in-order.
+
+You need the same permissions as for `inboxctl pause`.
+
+Example:
+  inboxctl resume --stack payments";
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to wait for the mappings. Those of a broker can take several minutes.
+const WAIT_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Args, Debug)]
+pub(crate) struct Switch {
+    /// Skip the confirmation prompt, which is shown only in a terminal
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Switch {
+    pub(crate) async fn run(
+        self,
+        common: &Common,
+        stack: &Stack,
+        enable: bool,
+    ) -> Result<ExitCode, Error> {
+        let consumer = stack.only_consumer()?.label();
+        let sources = stack.distinct(source_name).join(", ");
+        let verb = if enable { "Resume" } else { "Pause" };
+        let question = format!("{verb} {consumer}, which reads {sources}?");
+        if !ask(&question, self.yes || !stdin().is_terminal())? {
+            return Ok(ExitCode::SUCCESS);
+        }
+        switch_all(stack, enable).await?;
+        let timeouts = stack.readers.iter().map(|reader| reader.timeout);
+        let timeout = timeouts.max().unwrap_or_default();
+        let idle_at = humantime::format_rfc3339_seconds(SystemTime::now() + timeout).to_string();
+        if common.json {
+            print::json(&json!({
+                "enabled": enable,
+                "mappings": stack.distinct(|reader| reader.mapping.uuid()),
+                "invocations_end_by": (!enable).then_some(idle_at),
+            }))?;
+        } else if enable {
+            println!("{consumer} is reading {sources} again.");
+        } else {
+            println!(
+                "{consumer} is paused, and no longer reads {sources}.\n\
+                 Running invocations can last another {}, so don't repair data before {}.",
+                show(timeout),
+                format_time(&idle_at)
+            );
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Changes all mappings and waits for them. If one cannot be changed, the others still are.
+async fn switch_all(stack: &Stack, enable: bool) -> Result<(), Error> {
+    let lambda = Client::new(&aws_config(stack.region.clone(), "LAMBDA"));
+    let _progress = Progress::new("waiting for Lambda");
+    let started_at = Instant::now();
+    let mut pending = Vec::from_iter(&stack.readers);
+    let mut failures = Vec::new();
+    while !pending.is_empty() {
+        for reader in std::mem::take(&mut pending) {
+            let reason = match Box::pin(advance(&lambda, reader, enable)).await {
+                Ok(true) => continue,
+                Ok(false) if started_at.elapsed() < WAIT_MAX => {
+                    pending.push(reader);
+                    continue;
+                }
+                Ok(false) => format!("it is still changing after {}", show(WAIT_MAX)),
+                Err(error) => chain(&*error),
+            };
+            let state = if enable { "enabled" } else { "disabled" };
+            let source = source_name(reader);
+            failures.push(format!("the mapping for {source} is not {state}: {reason}"));
+        }
+        if !pending.is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    match failures.is_empty() {
+        true => Ok(()),
+        false => Err(failures.join("; ").into()),
+    }
+}
+
+/// Returns whether the mapping has the wanted state. If not, it requests the change, unless Lambda
+/// is busy with the mapping and would reject the request.
+async fn advance(lambda: &Client, reader: &Reader, enable: bool) -> Result<bool, Error> {
+    let uuid = reader.mapping.uuid().unwrap_or_default();
+    let mapping = match lambda.get_event_source_mapping().uuid(uuid).send().await {
+        // The mapping was being deleted, so it reads nothing now.
+        Err(error) if error.code() == Some("ResourceNotFoundException") => return Ok(true),
+        response => response.map_err(request_error("lambda:GetEventSourceMapping"))?,
+    };
+    match (mapping.state(), enable) {
+        (Some("Enabled"), true) | (Some("Disabled"), false) => return Ok(true),
+        (Some("Enabled" | "Disabled"), _) => {}
+        _ => return Ok(false),
+    }
+    let request = lambda.update_event_source_mapping().uuid(uuid);
+    match request.enabled(enable).send().await {
+        Err(error) if error.code() != Some("ResourceInUseException") => {
+            Err(request_error("lambda:UpdateEventSourceMapping")(error))
+        }
+        _ => Ok(false),
+    }
+}
+
+fn source_name(reader: &Reader) -> &str {
+    match reader.reads_sqs() {
+        true => name_of(reader.source()),
+        false => reader.source(),
+    }
+}

@@ -1,0 +1,182 @@
+//! Finds out what a deployment declares, from CloudFormation or from Terraform's `on_call` output.
+//!
+//! Few stacks have an output for every name, so the resources come first. Functions are recognised
+//! as lambda-inbox's only next to its `Tables` resource, because an application may have a
+//! `MigrateFunction` of its own.
+
+use super::Support;
+use super::cloudformation::{Client, Description};
+use crate::call::{Error, STACK_VARIABLE, region};
+use crate::doctor::{items, parts::function_name};
+use lambda_inbox_connect::Arn;
+use serde::Deserialize;
+use std::collections::{HashMap, HashSet};
+
+const FUNCTION: &str = "AWS::Lambda::Function";
+const TABLES: &str = "Custom::LambdaInboxTables";
+
+/// What a deployment declares. Functions are given by their plain names.
+#[derive(Default)]
+pub(super) struct Declared {
+    pub(super) name: String,
+    pub(super) partition: String,
+    pub(super) region: String,
+    pub(super) account: String,
+    pub(super) functions: HashSet<String>,
+    /// The UUIDs of the event source mappings, whose functions may be in another stack.
+    pub(super) mappings: HashSet<String>,
+    pub(super) supports: Vec<Support>,
+    /// The consumer name of each function for which the deployment states it.
+    pub(super) consumer_names: HashMap<String, String>,
+    /// The prune function of each consumer function for which the deployment states it.
+    pub(super) prune_functions: HashMap<String, String>,
+}
+
+/// The JSON that Terraform's `on_call` output has in place of a stack's name.
+#[derive(Deserialize)]
+struct OnCall {
+    consumer: String,
+    function_arn: String,
+    migrate: Option<String>,
+    prune: Option<String>,
+    operate: Option<String>,
+}
+
+impl Declared {
+    pub(super) async fn read(stack: &str) -> Result<Self, Error> {
+        match stack.starts_with('{') {
+            true => Self::from_terraform(stack),
+            false => Self::from_cloudformation(stack).await,
+        }
+    }
+
+    pub(super) fn arn(&self, service: &str, resource: &str) -> String {
+        let (partition, region, account) = (&self.partition, &self.region, &self.account);
+        format!("arn:{partition}:{service}:{region}:{account}:{resource}")
+    }
+
+    pub(super) fn function_arn(&self, function: &str) -> String {
+        self.arn("lambda", &format!("function:{}", function_name(function)))
+    }
+
+    /// Creates an empty deployment in the account and the region of `arn`.
+    fn new(name: &str, arn: &str) -> Result<Self, Error> {
+        let arn = Arn::parse(arn).ok_or_else(|| format!("{name} has the invalid ARN {arn:?}"))?;
+        Ok(Self {
+            name: name.to_owned(),
+            partition: arn.partition.to_owned(),
+            region: arn.region.to_owned(),
+            account: arn.account.to_owned(),
+            ..Self::default()
+        })
+    }
+
+    fn from_terraform(json: &str) -> Result<Self, Error> {
+        let output: OnCall = serde_json::from_str(json).map_err(|error| {
+            format!("{STACK_VARIABLE} is neither a stack's name nor the value from Terraform's on_call output: {error}")
+        })?;
+        let function = function_name(&output.function_arn).to_owned();
+        let mut declared = Self::new(&function, &output.function_arn)?;
+        declared.add_support([output.migrate, output.prune, output.operate]);
+        declared.functions.insert(function.clone());
+        declared.consumer_names.insert(function, output.consumer);
+        Ok(declared)
+    }
+
+    async fn from_cloudformation(name: &str) -> Result<Self, Error> {
+        let client = Client::new(region(name).await?)?;
+        let root = client.describe(name).await?;
+        let mut declared = Self::new(name, &root.arn)?;
+        let outputs = ["Migrate", "Prune", "Operate"]
+            .map(|role| root.outputs.get(&format!("{role}FunctionName")).cloned());
+        let mut stacks = vec![root];
+        while let Some(stack) = stacks.pop() {
+            for nested in stack.resources_of("AWS::CloudFormation::Stack") {
+                stacks.push(client.describe(&nested.physical_id).await?);
+            }
+            declared.add_stack(&stack);
+            if stack.resources_of(TABLES).len() > 1 {
+                declared.add_constructs(&stack, &client).await?;
+            }
+        }
+        // A hand-written template may migrate the tables in another way.
+        if declared.supports.is_empty() {
+            declared.add_support(outputs);
+        }
+        Ok(declared)
+    }
+
+    fn add_stack(&mut self, stack: &Description) {
+        let physical_ids = |kind| {
+            let resources = stack.resources_of(kind).into_iter();
+            resources.map(|resource| resource.physical_id.clone())
+        };
+        self.functions.extend(physical_ids(FUNCTION));
+        self.mappings
+            .extend(physical_ids("AWS::Lambda::EventSourceMapping"));
+        for tables in stack.resources_of(TABLES) {
+            let roles = ["Migrate", "Prune", "Operate"];
+            self.add_support(roles.map(|role| sibling(stack, &tables.logical_id, role)));
+        }
+        // A generated project has these outputs, and its `alarms.yaml` has these parameters.
+        for (values, function, prune) in [
+            (&stack.outputs, "ConsumerFunctionName", "PruneFunctionName"),
+            (&stack.parameters, "Consumer", "Prune"),
+        ] {
+            if let Some(function) = values.get(function) {
+                let entry = |key| Some((function_name(function).into(), values.get(key)?.clone()));
+                self.consumer_names.extend(entry("ConsumerName"));
+                self.prune_functions.extend(entry(prune));
+            }
+        }
+    }
+
+    /// Pairs the functions of a CDK stack with its constructs. Only the template shows that,
+    /// because each construct makes its consumer depend on its own `Tables`.
+    async fn add_constructs(&mut self, stack: &Description, client: &Client) -> Result<(), Error> {
+        let template = client.json_template(&stack.arn).await?;
+        let resources = &template["Resources"];
+        for function in stack.resources_of(FUNCTION) {
+            let dependencies = items(&resources[&function.logical_id]["DependsOn"]);
+            let tables = Vec::from_iter(
+                dependencies
+                    .filter_map(|id| id.as_str().filter(|id| resources[*id]["Type"] == TABLES)),
+            );
+            if let [tables] = tables[..]
+                && let Some(prune) = sibling(stack, tables, "Prune")
+            {
+                self.prune_functions
+                    .insert(function.physical_id.clone(), prune);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_support(&mut self, functions: [Option<String>; 3]) {
+        if functions.iter().all(Option::is_none) {
+            return;
+        }
+        let [migrate, prune, operate] = functions.map(|name| Some(self.function_arn(&name?)));
+        self.supports.push(Support {
+            migrate,
+            prune,
+            operate,
+            ..Support::default()
+        });
+    }
+}
+
+/// Returns the function with this role that belongs to a `Tables` resource. For example, `Tables`
+/// has `Prune` or `PruneFunction`, and CDK's `InboxTables0A1B2C3D` has `InboxPrune4E5F6A7B`.
+fn sibling(stack: &Description, tables: &str, role: &str) -> Option<String> {
+    let (construct, _) = tables.rsplit_once("Tables")?;
+    let is_hash = |text: &str| text.len() == 8 && text.chars().all(|char| char.is_ascii_hexdigit());
+    let mut functions = stack.resources_of(FUNCTION).into_iter();
+    let found = functions.find(|function| {
+        let suffix = function
+            .logical_id
+            .strip_prefix(&format!("{construct}{role}"));
+        suffix.is_some_and(|suffix| matches!(suffix, "" | "Function") || is_hash(suffix))
+    });
+    Some(found?.physical_id.clone())
+}
