@@ -117,7 +117,7 @@ class Deployments(Case):
         project.run(f"strip -o bootstrap '{TARGET}/debug/lambda-inbox-operate' && python3 -m zipfile -c {name} bootstrap")
         project.run(f"""echo 'operate_zip = "{name}"' >>terraform.tfvars && terraform apply""")
         self.assertIn(f" --function {project.name}-operate", project.run("terraform output -raw verify_command"))
-        status = f"""eval "$(terraform output -raw on_call)"; '{project.inboxctl}' status --function "$OperateFunctionName\""""
+        status = f"""eval "$(terraform output -raw on_call)"; '{project.inboxctl}' status"""
         self.assertIn(project.name, project.run(status))
 
     def assert_a_boundary_and_a_log_key_replace_nothing(self, project: Project):
