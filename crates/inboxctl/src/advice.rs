@@ -33,6 +33,7 @@ impl Common {
             return advice;
         };
         let advice = add_options(&advice, &OPERATE_COMMANDS, &option);
+        let advice = advice.replace("`inboxctl doctor`", &format!("`inboxctl {option} doctor`"));
         // Further into a text, `migrate` comes with the variables of another server.
         match advice.starts_with("inboxctl migrate") || advice.starts_with("inboxctl prune") {
             true => add_options(&advice, &["migrate", "prune"], &option),

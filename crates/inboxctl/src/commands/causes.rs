@@ -12,7 +12,7 @@ pub(crate) const HELP: &str = "Requires LAMBDA_INBOX_FAILURE_LOG=on in the consu
 A message that has since been processed is left out, unless it has no key or its key is in the time-ordered table. A message that is already in the DLQ is listed. Crashes and database outages aren't listed, because they can't be logged.
 
 Example:
-  inboxctl causes --consumer payments";
+  inboxctl causes --stack payments";
 
 /// How many scopes and groups to show for each cause. The JSON has them all.
 const NAMES_SHOWN: usize = 50;

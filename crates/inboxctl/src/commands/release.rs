@@ -44,7 +44,8 @@ It lowers the queue's maxReceiveCount to 22 for one visibility timeout and a min
 
 You need sqs:GetQueueAttributes and sqs:SetQueueAttributes on the queue, and the permissions of a dry run of `inboxctl redrive`.
 
-Example:
+Examples:
+  inboxctl release --stack payments
   inboxctl release --queue payments.fifo --consumer payments"
 )]
 pub(crate) struct Release {
@@ -143,7 +144,7 @@ impl Release {
             }
             print_gaps(&blocked);
         } else {
-            println!("The groups cannot be listed without --function or DATABASE_URL.");
+            println!("The groups cannot be listed without an operate function or a database.");
         }
         println!("{NOT_LISTED}");
         Ok(())
