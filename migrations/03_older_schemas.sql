@@ -123,7 +123,7 @@ BEGIN
     END IF;
 END $$;
 
--- Version 37 added these columns.
+-- Tables up to version 35 lack these columns.
 DO $$
 BEGIN
     IF to_regclass('lambda_inbox.inbox_call') IS NOT NULL

@@ -242,10 +242,10 @@ BEGIN
         UPDATE lambda_inbox.inbox_call AS c SET block_reason = 'skipped', used_at = CASE WHEN c.result IS NOT NULL THEN timestamptz 'infinity' END
         WHERE (c.id, c.name, c.consumer) = (skipped.call_id, skipped.name, $1);
         reason := coalesce(reason, format(
-            'this attempt has not reached the earlier call %s. %sTo let it continue, run `inboxctl calls accept %s`, which also lets new '
-            'calls be made, such as a second charge. If the message then commits without this call, add its effect to your tables or '
-            'undo it, but not before. The option `independent` lets future messages skip it, but is only safe for IDs from the body, '
-            'and not for a fallback',
+            'this attempt has not reached the earlier call %s. %sTo continue, run `inboxctl calls accept %s`, which also allows new '
+            'calls, such as a second charge. Only after the message has committed without this call, book it, or undo it and run '
+            '`inboxctl calls not-done --replace`. The option `independent` lets future messages skip it, but is only safe for IDs from '
+            'the body, and not for a fallback',
             to_json(skipped.name), CASE WHEN skipped.is_unknown THEN 'First resolve it with `inboxctl calls`. ' END, skipped.attempt));
     END LOOP;
     RETURN json_build_object('reason', reason);
@@ -677,11 +677,9 @@ BEGIN
     IF NOT lambda_inbox.may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     END IF;
-    FOR stored IN SELECT c.id, c.name, c.consumer, known.block_reason, (known.block_reason <> 'skipped') IS TRUE AS is_refused
-        -- Before its table had `block_reason`, a call could be refused without a trace.
-        FROM lambda_inbox.inbox_call AS c, coalesce(c.block_reason,
-            CASE WHEN c.reached_by IS NOT NULL OR c.may_skip THEN NULL WHEN c.has_written THEN 'wrote' ELSE 'changed' END) AS known (block_reason)
-        WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE OF c
+    FOR stored IN SELECT c.id, c.name, c.consumer, c.block_reason, (c.block_reason <> 'skipped') IS TRUE AS is_refused
+        FROM lambda_inbox.inbox_call AS c
+        WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
     LOOP
         RETURN QUERY UPDATE lambda_inbox.inbox_call AS c SET block_reason = NULL, used_at = clock_timestamp(),
             may_skip = CASE WHEN stored.block_reason = 'skipped' THEN true ELSE c.may_skip END,

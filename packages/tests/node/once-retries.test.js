@@ -66,7 +66,7 @@ test('a new call waits for slow concurrent work to reach the earlier one', async
     assert.deepEqual(cards.charged, ['a']);
     await refund('a');
   };
-  const { outcome } = await attempt((refund) => Promise.all([refund('b'), late(refund)]), { receives: 4 });
+  const { outcome } = await attempt((refund) => Promise.all([refund('b'), late(refund)]), { receives: 5 });
   assert.deepEqual([outcome, cards.charged], ['processed', ['a', 'b']]);
 });
 

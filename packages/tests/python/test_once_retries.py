@@ -83,7 +83,7 @@ class Retries(Calling):
             await asyncio.gather(refund("b"), late())
 
         self.attempt("connect", [{"id": "a"}], fails=True)
-        self.assert_ends(self.attempt("async connect", steps, receives=4), "processed")
+        self.assert_ends(self.attempt("async connect", steps, receives=5), "processed")
         self.assertEqual(self.charges, ["a", "b"])
 
     def test_independent_calls_may_be_skipped_or_reordered_and_outlive_a_refusal(self):

@@ -495,6 +495,11 @@ async fn accept_needs_a_result_and_warns_before_it_releases_a_changed_request() 
     assert!(said.contains(&format!("calls done {ENDED}")), "{said}");
     run(format!("calls done {ENDED} --result ch_1 --yes")).good();
 
+    assert!(accept("--yes").failed(3).contains("blocks no message"));
+    assert_eq!(
+        world.begin_request("charge", MISSING, "2400").await,
+        "refused"
+    );
     assert!(accept("").failed(3).contains("--yes"));
     assert!(
         accept("--yes --consumer billing")
@@ -656,8 +661,6 @@ async fn the_list_says_why_each_call_blocks_its_message_until_it_is_accepted() {
         .line(&format!("calls accept {upper} {RUNNING} {MISSING} --yes"))
         .good();
     assert!(world.line("calls").good().starts_with("No call"));
-    let again = world.line(&format!("calls accept {MISSING} --yes"));
-    assert!(again.failed(3).contains("blocks no message"));
 }
 
 #[tokio::test]

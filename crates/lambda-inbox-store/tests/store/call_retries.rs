@@ -127,12 +127,24 @@ async fn accepting_a_skip_even_twice_does_not_accept_another_request() {
 }
 
 #[tokio::test]
+async fn a_skipped_call_that_was_accepted_and_then_undone_is_made_again() {
+    let mut world = World::new().await;
+    let run = new_run(&world).await;
+    charge(&mut world, &run.id, "'a'", "x").await;
+    skip_all(&mut world).await;
+    accept_all(&mut world).await;
+    let undo = "undo_call((SELECT attempt FROM lambda_inbox.inbox_call WHERE name <> ''))";
+    call(&mut world.connection, undo).await;
+    let run = new_run(&world).await;
+    assert_eq!(charge(&mut world, &run.id, "'a'", "x").await, "call");
+}
+
+#[tokio::test]
 async fn accepting_a_skip_accepts_nothing_if_a_retry_has_reached_the_call_since() {
     let mut world = World::new().await;
     charge(&mut world, "NULL", "'a'", "x").await;
     skip_all(&mut world).await;
-    let run = new_run(&world).await;
-    assert_eq!(charge(&mut world, &run.id, "'a'", "x").await, "done");
+    assert_eq!(charge(&mut world, "NULL", "'a'", "x").await, "done");
     accept_all(&mut world).await;
     assert_eq!(has_earlier_calls(&mut world.connection).await, "true");
     assert_eq!(charge(&mut world, "NULL", "'a'", "y").await, "refused");

@@ -20,8 +20,8 @@ const HASHES: &[(i64, &str)] = &[
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
     (
-        38,
-        "21b242f4280f52d2f7ff79b168e6cfa700ec1eb3600d5ef438ac4b7e6a852b05",
+        39,
+        "25bbb0fe432b0b2ca97b2d1539946dee266226f70ae5be9e063e07f26ad98a19",
     ),
 ];
 

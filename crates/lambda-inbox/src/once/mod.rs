@@ -104,10 +104,10 @@ use std::time::Duration;
 ///
 /// A retry must reach every call that its message has made, before it starts a new call or commits.
 /// Otherwise the message fails until an operator accepts the earlier call. A new call first waits
-/// for concurrent work to reach the earlier ones: for at most half of the handler's remaining time,
-/// and while no call is running, for 0.25 to 30 seconds depending on the receive count. If that
-/// work needs longer than the first limit, raise the function's timeout.
-/// [`independent`](Once::independent) relaxes both rules.
+/// for concurrent work to reach the earlier ones: up to four seconds while no call is running, or on
+/// every fifth receive, half of the handler's remaining time. If that work needs longer, raise the
+/// function's timeout. [`independent`](Once::independent) relaxes both rules. Calls behind a lock
+/// or limiter need it, because a waiting call keeps the others from arriving.
 ///
 /// # Concurrent calls
 /// Use `join_all`, and look at the errors only after all calls have ended:

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 38. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 39. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -206,7 +206,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 38 THEN
+IF found_version > 39 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -264,13 +264,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 38 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 39 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 38) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 39) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -1051,7 +1051,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
--- Version 37 added these columns.
+-- Tables up to version 35 lack these columns.
 DO $_______________________________________________________________$
 BEGIN
     IF to_regclass('"lambda_inbox".inbox_call') IS NOT NULL
@@ -2399,10 +2399,10 @@ BEGIN
         UPDATE "lambda_inbox".inbox_call AS c SET block_reason = 'skipped', used_at = CASE WHEN c.result IS NOT NULL THEN timestamptz 'infinity' END
         WHERE (c.id, c.name, c.consumer) = (skipped.call_id, skipped.name, $1);
         reason := coalesce(reason, format(
-            'this attempt has not reached the earlier call %s. %sTo let it continue, run `inboxctl calls accept %s`, which also lets new '
-            'calls be made, such as a second charge. If the message then commits without this call, add its effect to your tables or '
-            'undo it, but not before. The option `independent` lets future messages skip it, but is only safe for IDs from the body, '
-            'and not for a fallback',
+            'this attempt has not reached the earlier call %s. %sTo continue, run `inboxctl calls accept %s`, which also allows new '
+            'calls, such as a second charge. Only after the message has committed without this call, book it, or undo it and run '
+            '`inboxctl calls not-done --replace`. The option `independent` lets future messages skip it, but is only safe for IDs from '
+            'the body, and not for a fallback',
             to_json(skipped.name), CASE WHEN skipped.is_unknown THEN 'First resolve it with `inboxctl calls`. ' END, skipped.attempt));
     END LOOP;
     RETURN json_build_object('reason', reason);
@@ -2834,11 +2834,9 @@ BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'accepting a call requires the DELETE privilege on the table inbox, which the prune''s role has';
     END IF;
-    FOR stored IN SELECT c.id, c.name, c.consumer, known.block_reason, (known.block_reason <> 'skipped') IS TRUE AS is_refused
-        -- Before its table had `block_reason`, a call could be refused without a trace.
-        FROM "lambda_inbox".inbox_call AS c, coalesce(c.block_reason,
-            CASE WHEN c.reached_by IS NOT NULL OR c.may_skip THEN NULL WHEN c.has_written THEN 'wrote' ELSE 'changed' END) AS known (block_reason)
-        WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE OF c
+    FOR stored IN SELECT c.id, c.name, c.consumer, c.block_reason, (c.block_reason <> 'skipped') IS TRUE AS is_refused
+        FROM "lambda_inbox".inbox_call AS c
+        WHERE c.attempt = ANY (attempts) AND c.result IS NOT NULL AND (c.consumer = only_consumer) IS NOT FALSE FOR UPDATE
     LOOP
         RETURN QUERY UPDATE "lambda_inbox".inbox_call AS c SET block_reason = NULL, used_at = clock_timestamp(),
             may_skip = CASE WHEN stored.block_reason = 'skipped' THEN true ELSE c.may_skip END,
@@ -4018,7 +4016,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (38, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (39, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -4031,7 +4029,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 38 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 39 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -4151,5 +4149,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 38) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 39) AS version_after;
 COMMIT;

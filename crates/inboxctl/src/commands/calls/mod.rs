@@ -61,7 +61,8 @@ const ACCEPT_HINT: &str = "\
 If the status is `changed`, `wrote` or `skipped`, the service has acted, and the message is blocked.
 Fix the handler, run `inboxctl calls accept ATTEMPT...`, and redrive the message.
 Accepting a skipped call lets its message make new calls, such as a second charge. If the message
-then commits without the call, add the call's effect to your tables, or undo it at the service.
+then commits without the call, add the call's effect to your tables. Or undo it at the service, and
+run `inboxctl calls not-done --replace ATTEMPT`, so that no later message gets its result.
 ";
 
 #[derive(Args, Debug)]

@@ -139,7 +139,8 @@ impl Resolution {
                 "accepted",
                 "The message may commit WITHOUT this call, and may make NEW calls in its place, such as \
                  a second charge. If it does commit without the call, then add the call's effect to your \
-                 tables, or undo it at the service. Until then, a retry may still get its result.",
+                 tables, or undo it at the service and run `not-done --replace`. Until then, a retry \
+                 may still get its result.",
             ),
             Self::Accept { .. } if calls.iter().any(is_skipped) => (
                 "accepted",

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// How long the wait continues while no other call is running. The limit grows with each receive, so
 /// that a handler whose concurrent work is slow needs no operator. It then starts over, so that a
 /// message which has really skipped a call seldom delays its batch.
-const IDLE_MILLIS_BY_RECEIVE: [u64; 5] = [250, 1000, 4000, 16_000, 30_000];
+const IDLE_MILLIS_BY_RECEIVE: [u64; 5] = [250, 1000, 2000, 4000, u64::MAX];
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -40,7 +40,7 @@ impl Calls {
                 idle_since = Instant::now();
             }
             // Once a call has given up, each of many independent calls must not wait again.
-            if progress.has_skipped || Instant::now() > until.min(idle_since + idle_max) {
+            if progress.has_skipped || Instant::now() > until || idle_since.elapsed() > idle_max {
                 progress.has_skipped = true;
                 break;
             }

@@ -133,7 +133,7 @@ async fn after_a_few_receives_a_new_call_waits_for_slow_concurrent_work() {
     });
     let inbox = world.inbox().key(JsonPointer::new("/id"));
     let service = inbox.build().unwrap().text_handler(handler);
-    let record = Record::new(r#"{"id": "r-1"}"#).receive_count(4);
+    let record = Record::new(r#"{"id": "r-1"}"#).receive_count(5);
     let delivery = world.deliver(&service, MINUTE, event([record]));
     delivery.await.unwrap();
     assert_eq!(world.only_report().0, Processed);

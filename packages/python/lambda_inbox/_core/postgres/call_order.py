@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sys
 import time
 from collections.abc import Callable
@@ -24,7 +25,7 @@ OTHER_NAME_SECONDS = 2.0
 # How long a new call waits for the earlier ones while no other call is running. The limit grows with each receive, so that a handler
 # whose concurrent tasks are slow needs no operator. It then starts over, so that a message which has really skipped a call seldom
 # delays its batch.
-IDLE_SECONDS_BY_RECEIVE = (0.25, 1.0, 4.0, 16.0, 30.0)
+IDLE_SECONDS_BY_RECEIVE = (0.25, 1.0, 2.0, 4.0, math.inf)
 
 is_in_call = ContextVar("lambda_inbox.is_in_call", default=False)
 
