@@ -90,7 +90,10 @@ class Database:
 async def check_database(ask: Callable[[], Awaitable[object]]) -> None:
     """A function that was imported before `create_database` would write to the user's real database."""
     if f"/{PREFIX}" in os.environ.get("DATABASE_URL", "") and not str(await ask()).startswith(PREFIX):
-        raise RuntimeError("the function does not use the test's database: import it inside the block of create_database()")
+        raise RuntimeError(
+            "the function does not use the test's database: import it inside the block of create_database(), "
+            "and call engine.dispose() if an earlier test has used its engine"
+        )
 
 
 @contextmanager
