@@ -56,7 +56,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: actions/cache@v5
         with:
-          # .ci/run keeps the compiled dependencies in the first folder.
+          # .ci/run keeps the compiled dependencies and its tools in the first folder.
           path: |
             ~/.cache/lambda-inbox-ci
             ~/.cargo/registry/cache

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bad_days.gaps import GAPS, UNREACHABLE
 from support import Database, emulator, is_chosen
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.cluster import Cluster
 from support.create_inbox import CLIENTS_AT_ONCE, Function, SideBySide, ids, message, with_tables
 from support.waiting import wait_until
@@ -108,7 +108,7 @@ class Stage(unittest.TestCase):
             sqs = threads.submit(emulator.client, "sqs")
             cls.cluster.start()
             sqs.result()
-            cls.functions = list(threads.map(cls.deploy, [client for client in EVERY_CLIENT if is_chosen(*client)]))
+            cls.functions = list(threads.map(cls.deploy, [client for client in REPEATED_CLIENTS if is_chosen(*client)]))
         cls.cluster.catch_up()
 
     @classmethod

@@ -1,12 +1,12 @@
 """Publishing from a handler, with each client."""
 
 from support import emulator
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.create_inbox import SideBySide, for_each, message
 
 
 class EachClient(SideBySide):
-    clients = EVERY_CLIENT
+    clients = REPEATED_CLIENTS
 
     @for_each
     def test_a_publication_is_sent_as_it_is_if_its_handler_commits(self, function):

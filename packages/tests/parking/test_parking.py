@@ -5,6 +5,7 @@ import threading
 
 import psycopg
 from support import PgBouncer
+from support.clients import is_repeated_with
 from support.events import PLAIN, WAKE_UP, WithJournal, activemq, encode, kafka, kinesis, packed, rabbitmq
 
 NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"]
@@ -49,7 +50,7 @@ class EveryClient(WithJournal):
 
     def test_a_record_that_goes_on_failing_holds_up_its_group_until_it_is_parked_and_can_run_again(self):
         for language, clients in ("node", NODE), ("python", PYTHON):
-            for client in clients:
+            for client in filter(is_repeated_with, clients):
                 with self.subTest(client):
                     self.check(self.start(language, client, patience="0"))
 

@@ -5,7 +5,7 @@ from functools import partial
 
 import psycopg
 from support import PgBouncer
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.create_inbox import SideBySide, for_each
 from support.events import PLAIN, WithJournal, kinesis
 from support.waiting import wait_until
@@ -52,7 +52,7 @@ class ExactlyOnce(WithJournal):
 
 
 class CreateInbox(SideBySide):
-    clients = EVERY_CLIENT
+    clients = REPEATED_CLIENTS
 
     @for_each
     def test_a_record_is_parked_with_each_client(self, like):

@@ -6,7 +6,7 @@ import unittest
 
 import psycopg
 from support import MODULES, TESTS, conformance, events, record
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.create_inbox import SideBySide, for_each, message
 from support.waiting import wait_for_transactions
 from support.wire import Wire
@@ -48,7 +48,7 @@ class Bulk(SideBySide):
 
 
 class EachClient(Bulk):
-    clients = EVERY_CLIENT
+    clients = REPEATED_CLIENTS
 
     @for_each
     def test_a_batch_is_one_transaction_without_its_duplicates(self, function):

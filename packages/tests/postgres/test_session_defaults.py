@@ -1,6 +1,6 @@
 """A message's transaction has the session's isolation level, read-only mode and timeout, and a lock that comes too late fails it."""
 
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.create_inbox import SideBySide, for_each, message
 from support.events import kinesis
 
@@ -22,7 +22,7 @@ class WithDefaults(SideBySide):
 
 
 class EveryClient(WithDefaults):
-    clients = EVERY_CLIENT
+    clients = REPEATED_CLIENTS
 
     @for_each
     def test_a_late_lock_fails_only_its_message_unless_a_remedy_is_chosen(self, function):

@@ -2,7 +2,7 @@
 
 import psycopg
 from support import PgBouncer
-from support.clients import EVERY_CLIENT
+from support.clients import REPEATED_CLIENTS
 from support.create_inbox import SideBySide, for_each, message
 
 HELD = "SELECT count(*) FROM pg_locks JOIN pg_database ON oid = database WHERE locktype = 'advisory' AND datname = current_database()"
@@ -26,7 +26,7 @@ def is_built_in(function):
 
 
 class EveryClient(SideBySide):
-    clients = EVERY_CLIENT
+    clients = REPEATED_CLIENTS
 
     @for_each(only=shows_its_sql)
     def test_an_unlock_before_the_commit_fails_only_its_message(self, function):

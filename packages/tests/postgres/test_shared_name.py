@@ -6,6 +6,7 @@ import uuid
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
 from support import ROOT, Consumer, Database, PgBouncer, record
+from support.clients import is_repeated_with
 from support.create_inbox import Function, SideBySide, for_each, ids, message, with_tables
 from support.events import kafka
 from support.manual import marked
@@ -38,7 +39,7 @@ class SharedName(unittest.TestCase):
 
     def test_with_each_client_the_second_function_warns_once_and_fails_only_the_first_ones_event(self):
         for language, clients in ("node", NODE), ("python", PYTHON):
-            for client in clients:
+            for client in filter(is_repeated_with, clients):
                 with self.subTest(language=language, client=client):
                     consumer = Consumer(language, client, self.database.url, {"attribute": "id"}, "second")
                     try:

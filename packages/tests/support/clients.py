@@ -1,5 +1,7 @@
 """The clients that createInbox takes, by their names in node/inbox-clients.js and python/inbox_clients.py."""
 
+import os
+
 NODE = [
     "pg",
     "postgres",
@@ -32,3 +34,14 @@ PYTHON = [
 ]
 
 EVERY_CLIENT = [*(("node", client) for client in NODE), *(("python", client) for client in PYTHON)]
+
+# A driver and an ORM for each language, and Python's asynchronous form.
+MAIN_CLIENTS = {"pg", "knex", "psycopg", "asyncpg", "sqlalchemy", "sqlalchemy on psycopg"}
+
+
+def is_repeated_with(client):
+    """For a test that repeats the same steps with each client. With FEW_CLIENTS=1, it only uses the main ones."""
+    return not os.environ.get("FEW_CLIENTS") or client in MAIN_CLIENTS
+
+
+REPEATED_CLIENTS = [(language, client) for language, client in EVERY_CLIENT if is_repeated_with(client)]

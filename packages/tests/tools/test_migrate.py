@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
 from support import ACCOUNT, LATEST_VERSION, ROOT, Consumer, Database, PgBouncer, find_program, record
+from support.clients import is_repeated_with
 from support.commands import DRIVERS, INBOXCTL, command
 from support.manual import marked
 
@@ -41,14 +42,16 @@ class Migrate(unittest.TestCase):
 
     def test_from_any_earlier_state_each_driver_makes_the_tables_that_inboxctl_makes(self):
         states = [(0, ""), *((dump.stem.split("-")[0], dump.read_text()) for dump in sorted(FORMATS.glob("*.sql")))]
-        for version, sql in states:
+        for position, (version, sql) in enumerate(states):
             shapes = set()
             first = (
                 f"were up to date: version {LATEST_VERSION}."
                 if int(version) == LATEST_VERSION
                 else f"went from version {version} to {LATEST_VERSION}."
             )
-            for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
+            # All drivers send the same script, so with FEW_CLIENTS=1 they take turns.
+            ways = [DRIVERS[position % len(DRIVERS)], "inboxctl"] if os.environ.get("FEW_CLIENTS") else WAYS
+            for way, next_way in zip(ways, [*ways[1:], ways[0]]):
                 with self.subTest(way, version=version):
                     database = self.database(sql)
                     self.says(migrate(way, database.url), first)
@@ -185,7 +188,7 @@ class Migrate(unittest.TestCase):
     def test_without_tables_each_client_names_the_command(self):
         database = self.database()
         for language, clients, program in ("node", NODE, "npx --no-install lambda-inbox"), ("python", PYTHON, "python -m lambda_inbox"):
-            for client in clients:
+            for client in filter(is_repeated_with, clients):
                 with self.subTest(client):
                     consumer = Consumer(language, client, database.url)
                     self.addCleanup(consumer.stop)
