@@ -160,7 +160,8 @@ async fn the_json_counts_every_message_once_including_those_that_a_fifo_queue_hi
     let line = line(&sqs, "orders.fifo", "--dry-run --key other --json");
     let causes = with_aws(&sqs, Some(&world), &line).json()["causes"].take();
     let expected = json!({
-        "kind": "failed", "reason": "no stock", "count": 2, "scopes": { "tenant-a": 1, "tenant-b": 1 },
+        "kind": "failed", "outcome": "failed", "reason": "no stock", "count": 2,
+        "scopes": { "tenant-a": 1, "tenant-b": 1 },
         "first_at": "2027-01-04T10:00:00.000Z", "last_at": "2027-01-04T10:00:00.000Z",
         "example_key": "order-0", "example_error": "no stock", "message_ids": ["m-0", "m-1"],
     });
