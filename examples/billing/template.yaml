@@ -89,7 +89,7 @@ Resources:
       FifoQueue: true
       MessageRetentionPeriod: 1209600 # 14 days
 
-  # Because it uses the outputs of Inbox, new code is deployed only after its migration has run.
+  # This function depends on the outputs of Inbox, so its new code is deployed only after the migration has run.
   Consumer:
     Type: AWS::Serverless::Function
     Properties:
@@ -112,7 +112,7 @@ Resources:
           LAMBDA_INBOX_DB_PORT: &Port "5432"
           LAMBDA_INBOX_DB_NAME: !Ref DatabaseName
           LAMBDA_INBOX_DB_SECRET_ARN: !Ref DatabaseSecretArn
-          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Declares the mapping's setting. Without it, no message is processed.
+          LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES: "on" # Confirms that Mapping has ReportBatchItemFailures. Without this variable, no message is processed.
           # Lets `inboxctl verify` send a test message, which never reaches your handler.
           LAMBDA_INBOX_PROBES: "on"
           LAMBDA_INBOX_FAILURE_LOG: "on" # Stores your handler's errors for 30 days, so that inboxctl can explain a failure.
@@ -136,12 +136,12 @@ Resources:
     Properties:
       FunctionName: !Ref Consumer
       EventSourceArn: !GetAtt Queue.Arn
-      BatchSize: 1 # In a larger batch, a failing message takes the later messages of its group to the DLQ.
-      FunctionResponseTypes: [ReportBatchItemFailures] # Lambda deletes failed messages if you remove this but keep its variable.
+      BatchSize: 1 # In a larger batch, the later messages of a group follow a failing message to the DLQ.
+      FunctionResponseTypes: [ReportBatchItemFailures] # Lambda deletes failed messages if you remove this but keep LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES.
       ScalingConfig:
         MaximumConcurrency: 10 # Each invocation holds connections to the database.
 
-  # The migration, the prune and relay, and the operate function.
+  # The functions that migrate the tables, prune old keys, relay unsent outbox messages and run inboxctl commands.
   Inbox:
     Type: AWS::Serverless::Application
     Properties:

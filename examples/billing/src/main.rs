@@ -49,7 +49,8 @@ impl Handler<Command> for Billing {
         tx: &mut PgConnection,
     ) -> Result<(), HandlerError> {
         let command = &message.body;
-        // From another group, a command could change the balance between two attempts of a charge.
+        // SQS only orders messages within a group, so a command in another group could change the
+        // balance between two attempts of a charge.
         if message.group_id() != Some(&command.group()) {
             return Err(HandlerError::permanent(
                 "the message group must be TENANT/CUSTOMER",
@@ -83,7 +84,7 @@ impl Billing {
             .check(self.provider.find_charge(&request.reference))
             .await?;
 
-        // A declined card is a result and not an error, which would block the customer's group.
+        // Don't return an error for a declined card, because that would block the customer's group.
         let paid = charge.status == Status::Accepted;
         if paid {
             add_to_balance(command, -amount, tx).await?;
@@ -111,7 +112,8 @@ impl Billing {
 }
 
 /// Inserts a charge for the whole balance, and returns its amount. Returns `None` if the customer
-/// owes nothing, or if the charge exists because its command is older than the inbox's keys.
+/// owes nothing, or if the charge already exists, which happens when a command is resent after its
+/// key was pruned.
 async fn insert_charge(command: &Command, tx: &mut PgConnection) -> sqlx::Result<Option<i64>> {
     sqlx::query_scalar(
         "INSERT INTO charge (tenant, id, customer, amount)
@@ -145,7 +147,8 @@ async fn main() -> Result<(), BoxError> {
         provider: Provider::new(setting("PROVIDER_URL")?, setting("PROVIDER_SECRET_ARN")?).await?,
         results_queue: setting("RESULTS_QUEUE")?,
     };
-    // The consumer's name, the key and the call's name identify a charge, so never change them.
+    // Never change the consumer name ("billing"), the key, or the name passed to `once_json`
+    // ("charge"). Together they identify a charge, so a retry would charge the card again.
     let inbox = Inbox::builder_from_env("billing")?
         .key(JsonPointer::new("/id").scope_at("/tenant"))
         .build()?;

@@ -18,7 +18,7 @@ pub(crate) struct ChargeRequest<'a> {
     pub(crate) amount: i64,
 }
 
-/// `once` stores this as JSON, so give any field that you add a default.
+/// `once` stores this as JSON, so a new field needs `#[serde(default)]` to read older results.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Charge {
     pub(crate) id: String,
@@ -26,7 +26,8 @@ pub(crate) struct Charge {
     reference: String,
 }
 
-/// Only final answers belong here. Any other status leaves the outcome unknown, and is checked later.
+/// List only final statuses. Any other, such as `pending`, fails to deserialize, so `once` treats
+/// the outcome as unknown and calls `find_charge` on a later delivery.
 #[derive(Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Status {
@@ -42,7 +43,8 @@ pub(crate) struct Provider {
 
 impl Provider {
     pub(crate) async fn new(url: String, secret_arn: String) -> Result<Self, BoxError> {
-        // `once` can't see a second request, and a pooled connection can die while Lambda is frozen.
+        // Disable retries and redirects, which would send a second request without `once` knowing.
+        // Disable pooling, because an idle connection can die while Lambda freezes the function.
         let http = Client::builder()
             .timeout(TIMEOUT)
             .retry(retry::never())
@@ -78,8 +80,9 @@ impl Provider {
         }
     }
 
-    /// Returns `not_done` only if the search succeeds and finds nothing. If your provider returns
-    /// its results in pages, read all of them.
+    /// Returns `not_done` only if the search succeeds and finds nothing. Unlike in `charge`, a
+    /// connection error must not return it, or the card can be charged twice. If your provider
+    /// paginates its results, read every page.
     pub(crate) async fn find_charge(&self, reference: &str) -> Result<Charge, CallError> {
         let url = format!("{}?reference={reference}", self.charges_url);
         let response = self.http.get(url).bearer_auth(&self.api_key).send().await?;

@@ -27,13 +27,13 @@ fn send(mut command: Value, options: &[&str]) -> Result<Value, BoxError> {
     stack(&[&["send", &queue, &body, "--group", "north/ann"], options].concat())
 }
 
-// The stand-in needs a thread of its own while the test waits for `inbox-stack`.
+// The mock provider needs its own thread while the test waits for `inbox-stack`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_balance_is_charged_once_and_the_result_is_published() -> Result<(), BoxError> {
     let url = var("ProviderUrl").map_err(|_| "run this test with `cargo test-stack`")?;
     let provider = Provider::serve(TcpListener::bind(url.trim_start_matches("http://")).await?);
 
-    // SQS delivers the usage again after its commit, and then the producer sends it again.
+    // SQS redelivers the usage command after it has committed, and then the producer resends it.
     let usage = json!({ "id": "u-1", "type": "usage", "amount": 300 });
     assert_eq!(send(usage.clone(), &["--redeliver"])?["result"], "deleted");
     assert_eq!(send(usage, &[])?["result"], "deleted");

@@ -1,5 +1,5 @@
-//! A stand-in for the payment provider, which declines the card `expired`. It acts on every request,
-//! like a provider that has forgotten the idempotency key, so only `once` prevents a second charge.
+//! A mock payment provider, which declines the card `expired`. It never deduplicates requests, like
+//! a provider that has forgotten the idempotency key, so only `once` prevents a second charge.
 
 use axum::Router;
 use axum::extract::State;
@@ -24,7 +24,7 @@ pub(crate) enum Fault {
 
 #[derive(Default)]
 pub(crate) struct Provider {
-    /// What happens to the next charge.
+    /// The fault to inject into the next charge.
     pub(crate) fault: Mutex<Option<Fault>>,
     pub(crate) hanging: Notify,
     charges: Mutex<Vec<Value>>,
@@ -94,7 +94,8 @@ async fn charge(
     Ok((code, charge.to_string()))
 }
 
-/// Returns the charges with the reference, after another that a careless check would take instead.
+/// Returns an unrelated charge followed by the matching ones, to catch a `check` that uses the
+/// first result without comparing its reference.
 async fn search(
     State(provider): State<Arc<Provider>>,
     headers: HeaderMap,

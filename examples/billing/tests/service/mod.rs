@@ -24,8 +24,9 @@ pub(crate) enum Fault {
     CrashDuringCharge,
     /// After `once` has stored the result, and before the handler's transaction commits.
     CrashAfterCharge,
-    /// In a charge, this fault and the next affect the commit with which `once` records its attempt.
+    /// Before the first commit. For a charge, that is when `once` records its attempt.
     CrashBeforeCommit,
+    /// Drops the database's response to the first commit.
     LoseCommitResponse,
 }
 
@@ -122,7 +123,7 @@ impl Service {
     }
 }
 
-/// Invokes the function, and kills its process if the moment comes before the response.
+/// Invokes the function, and kills its process if `moment` completes before the function responds.
 async fn crash_at(moment: impl Future, function: &mut LocalRuntime, event: &Value) -> Invocation {
     let killer = function.killer();
     let mut invocation = std::pin::pin!(function.invoke(event));
