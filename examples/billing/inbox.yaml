@@ -91,7 +91,7 @@ Resources:
     Type: AWS::Serverless::Function
     Metadata: { SkipBuild: true }
     Properties:
-      CodeUri: target/lambda/inbox_functions
+      CodeUri: target/lambda/billing_functions
       Handler: migrate
       Timeout: 300
       AutoPublishAlias: live
@@ -125,7 +125,7 @@ Resources:
     DependsOn: Tables
     Metadata: { SkipBuild: true }
     Properties:
-      CodeUri: target/lambda/inbox_functions
+      CodeUri: target/lambda/billing_functions
       Handler: prune
       Timeout: 300
       Policies:
@@ -157,7 +157,7 @@ Resources:
     DependsOn: Tables
     Metadata: { SkipBuild: true }
     Properties:
-      CodeUri: target/lambda/inbox_functions
+      CodeUri: target/lambda/billing_functions
       Handler: operate
       Timeout: 900
       Environment:

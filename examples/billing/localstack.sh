@@ -25,7 +25,7 @@ if ! tool=$(command -v lambda-inbox-localstack); then
 fi
 
 # Under `cargo test-stack`, Cargo has already built the functions. Otherwise, make the same build, and ask Cargo where it is.
-print_path="target.'cfg(all())'.runner=['sh', '-c', 'printenv CARGO_BIN_EXE_inbox_functions']"
-functions=${CARGO_BIN_EXE_inbox_functions:-$(cargo test --test stack --config "$print_path")}
+print_path="target.'cfg(all())'.runner=['sh', '-c', 'printenv CARGO_BIN_EXE_billing_functions']"
+functions=${CARGO_BIN_EXE_billing_functions:-$(cargo test --test billing_stack --config "$print_path")}
 
 exec "$tool" --code "target/lambda=$(dirname "$functions")" "$@"

@@ -1,7 +1,6 @@
 """Runs the stack test of generated projects, with the command that `init` prints."""
 
 import os
-import shutil
 import subprocess
 import sys
 import unittest
@@ -56,8 +55,6 @@ class Quick(Case):
         # As a member of a clone's workspace, the project gets the same versions and features of each dependency.
         clone = self.folder()
         subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
-        # It has a binary and a test with the same names as the project's.
-        shutil.rmtree(clone / "examples/billing")
         project = Project(clone / "examples/web-shop", "rust")
         project.use_installed_tool()
         project.variables["CARGO_TARGET_DIR"] = str(TARGET)
