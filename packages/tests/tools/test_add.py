@@ -27,7 +27,7 @@ class AddCase(Case):
         path.write_text(template)
         return folder
 
-    def add(self, program, folder, *arguments, name="ship:v2", code=0, origin=URL):
+    def add(self, program, folder, *arguments, name="ship:v2", code=0, origin=f"{URL}#0a1b"):
         ran = command(program, "add", name, "--from", origin, *arguments, cwd=folder)
         self.assertEqual(ran.returncode, code, f"{program}: {ran.stderr}")
         self.assertNotRegex(ran.stdout, "@@|%%")
@@ -79,6 +79,9 @@ class Packages(AddCase):
         printed = self.block("--publish-to", "Audit", "--publish-to", "arn:aws:sqs:eu-west-1:1:a.fifo")
         self.assertIn('PublishTo: !Join [",", [!GetAtt Audit.Arn, "arn:aws:sqs:eu-west-1:1:a.fifo"]]', printed)
 
+    def test_only_a_short_timeout_gets_a_warning(self):
+        self.assertEqual(["Timeout is short" in self.block("--timeout", seconds) for seconds in ("9", "10")], [True, False])
+
     def test_a_bad_option_is_named(self):
         for option, value in ("--timeout", "30s"), ("--timeout", "5401"), ("--queue", "my-queue"), ("--publish-to", "arn:aws:s3:::a"):
             self.assertIn(option, self.block(option, value, code=2))
@@ -89,6 +92,7 @@ class Packages(AddCase):
             first = self.add(program, folder, *IDS, "--publish-to", "ReceiptsQueue")
             add_printed_lines(template, first.replace("KeyRetention: 42d", "KeyRetention: 28d"))
             second = self.add(program, folder, "--function", "Refunds", "--queue", "Returns", "--publish-to", "Audit", name="refund")
+            self.assertRegex(second, r"(?s)omit these two parameters.*\n  InboxSubnetIds.*omit the next two lines[^\n]*\n +SubnetIds")
             content = add_printed_lines(template, second)
             inbox, *alarms = (
                 content["Resources"][f"LambdaInbox{suffix}"]["Properties"]["Parameters"] for suffix in ("", "Alarms", "AlarmsRefunds")
@@ -146,6 +150,13 @@ class Files(AddCase):
         folder = functions("inboxctl", "provided.al2023")
         crates = re.findall(r'path = "(.*)"', (folder / "Cargo.toml").read_text())
         self.assertEqual([(folder / crate).is_dir() for crate in crates], 4 * [True])
+
+    def test_inboxctl_pins_a_repository_to_its_head_or_says_that_it_cannot(self):
+        head = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True).strip()
+        for url, commit in (ROOT.as_uri(), f"#{head}"), ((self.folder() / "missing").as_uri(), ""):
+            printed = self.add("inboxctl", folder := self.project(EXISTING.replace("RUNTIME", "nodejs24.x")), origin=url)
+            self.assertIn(f'"git+{url}{commit}"', (folder / "inbox/functions/package.json").read_text())
+            self.assertEqual("pin the dependency" in printed, not commit)
 
     def test_existing_files_are_never_changed(self):
         for program in PROGRAMS:

@@ -4,6 +4,7 @@ import json
 import sys
 
 from support import ROOT
+from support.commands import command
 from tools.test_add import AddCase
 
 sys.path.append(str(ROOT / "tests/template"))
@@ -74,9 +75,11 @@ class Reading(AddCase):
 
     def test_a_plain_consumer_gets_a_connection_and_safe_queue_settings(self):
         printed, resources = self.adopt(shop())
-        self.assertRegex(printed, r"(?s)MaximumConcurrency: 10.*VisibilityTimeout: 240\n.*maxReceiveCount: 22\n  Lost:.*1209600.*sam sync")
+        self.assertRegex(
+            printed, r"(?s)MaximumConcurrency: 10.*VisibilityTimeout: 240\n.*maxReceiveCount: 22 #.*  Lost:.*1209600.*sam sync"
+        )
         self.assertEqual(variables(resources)["LAMBDA_INBOX_DB_HOST"], parameters(resources)["DatabaseHost"])
-        self.assertNotRegex(printed, "PublishTo|BatchSize|Assumed|Subnet")
+        self.assertNotRegex(printed, "PublishTo|BatchSize|Assumed|Subnet|is short|keeps its")
         self.assertRegex(printed, r"(?s)--publish-to.*never sent.*Cargo Lambda")
 
     def test_a_second_consumer_extends_the_first_ones_resources(self):
@@ -100,6 +103,16 @@ class Reading(AddCase):
         for name, remedy in ("ship", "give Refunding a name of its own"), ("refund", 'prunes "lambda_inbox": use that schema'):
             self.assertIn(remedy, self.add("inboxctl", self.last, "--function", "Refunding", name=name, code=3))
 
+    def test_a_function_keeps_its_consumer_name(self):
+        self.adopt(shop())
+        self.assertIn("Shipping already has the consumer name ship:", self.add("inboxctl", self.last, name="send", code=3))
+
+    def test_the_doctor_proposes_the_same_receives(self):
+        for template in shop(), shop().replace("RedrivePolicy", "Tags"):
+            folder = self.project(template)
+            self.assertIn("maxReceiveCount: 22", command("inboxctl", "doctor", "template.yaml", cwd=folder).stdout)
+            self.assertIn("maxReceiveCount: 22", self.add("inboxctl", folder))
+
     def test_alarms_get_only_the_parameters_that_their_file_declares(self):
         self.adopt(shop(SECOND), "--function", "Shipping", is_complete=False)
         self.use_alarms_without_periods(self.last)
@@ -118,9 +131,10 @@ Resources:
     Properties: { Runtime: provided.al2023, Environment: *url, Events: { In: { Type: SQS, Properties: { Queue: !GetAtt Parcels.Arn } } } }
 """
         printed, resources = self.adopt(template)
-        self.assertRegex(printed, r"(?s)BatchSize: 1 .*VisibilityTimeout: 360\n.*maxReceiveCount: 1000\n.*KeyRetention: 42d")
+        self.assertRegex(printed, r"(?s)BatchSize: 1 .*VisibilityTimeout: 360\n.*maxReceiveCount: 1000 .*KeyRetention: 42d")
         self.assertEqual(resources["ParcelsDeadLetters"]["Properties"], {"FifoQueue": True, "MessageRetentionPeriod": 1209600})
         self.assertNotIn("LAMBDA_INBOX_DB_HOST", variables(resources))
+        self.assertRegex(printed, r"(?s)Shipping keeps its DATABASE_URL.*Timeout is short")
         self.assertEqual(parameters(resources, "LambdaInboxAlarms")["FifoPeriods"], 40)
 
     def test_a_fifo_queue_gets_a_note_if_the_alarms_file_lacks_its_parameter(self):
@@ -134,7 +148,7 @@ Resources:
     def test_a_fifo_queue_that_prefers_progress_keeps_few_receives(self):
         fifo = "Resources: { Parcels: { Properties: { FifoQueue: true } }, Lost: { Properties: { FifoQueue: true } } }"
         accepted = shop(fifo, "Metadata: { inboxctl: { accept: { fifo-group-overtaken: speed } } }")
-        self.assertRegex(self.adopt(accepted, is_complete=False)[0], r"(?s)BatchSize: 1 .*maxReceiveCount: 22\n")
+        self.assertRegex(self.adopt(accepted, is_complete=False)[0], r"(?s)BatchSize: 1 .*maxReceiveCount: 22 ")
 
     def test_retentions_are_raised_and_never_lowered(self):
         _, resources = self.adopt(shop("Resources: { Parcels: { Properties: { MessageRetentionPeriod: 1800 } } }"))

@@ -132,7 +132,7 @@ class EachProgram(Case):
         for program in PROGRAMS:
             for arguments, code, fix in [
                 (["--from", URL], 3, "the folder has README.md: name a new folder"),
-                (["new"], 3, "give --from its git URL"),
+                (["new"], 3, "or export either as INBOX_REPO"),
                 (["new", "--from", "."], 3, "give --from a folder with the files of `make dist`"),
                 (["new/deep", "--language", "rust", "--from", damaged], 3, "tar"),
                 (["new", "--tool", "cdk", "--source", "kafka"], 2, "give --tool sam"),

@@ -15,7 +15,7 @@ pub(crate) mod rules;
 mod servers;
 
 pub(crate) use file::{entries, items};
-pub(crate) use input::Source;
+pub(crate) use input::{Source, references};
 pub(crate) use model::fix_target::FixTarget;
 pub(crate) use model::parts;
 pub(crate) use model::setting::Setting;

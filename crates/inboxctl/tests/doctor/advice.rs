@@ -79,7 +79,7 @@ fn a_dead_letter_queue_must_be_of_its_queues_kind() {
 
 #[test]
 fn the_fix_for_few_receives_is_a_longer_timeout_and_leaves_no_finding() {
-    for (timeout, hidden, receives) in [(2, 300, 14), (35, 210, 20), (1800, 10_800, 6)] {
+    for (timeout, hidden, receives) in [(2, 300, 22), (30, 180, 22), (1800, 10_800, 22)] {
         let said = check(&stack(timeout, 10, 2));
         let both = format!("VisibilityTimeout: {hidden}");
         assert_eq!(said.text.matches(&both).count(), 2, "{}", said.text);
@@ -143,7 +143,7 @@ fn the_fix_for_an_overtaken_fifo_group_holds_it_for_four_days_and_leaves_no_find
 
 #[test]
 fn the_fix_for_a_short_outage_never_lowers_the_receives() {
-    for (timeout, hidden, receives) in [(20, 120, 22), (2, 30, 16), (2, 30, 100)] {
+    for (timeout, hidden, receives) in [(20, 120, 22), (2, 30, 24), (2, 30, 100)] {
         let said = check(&stack(timeout, hidden, receives));
         assert_eq!(said.found(), ["note short-outage"]);
         assert_has(&said.text, &["VisibilityTimeout: 300"]);

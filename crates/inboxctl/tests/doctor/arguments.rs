@@ -109,6 +109,16 @@ fn of_two_equal_keys_the_last_counts() {
 }
 
 #[test]
+fn every_duplicate_key_is_named_with_its_line() {
+    let sections = "Parameters: { A: &a { B: B }, C: *a }\nOutputs: { A: [B, B, B], B: A }\n";
+    let said = check(&format!("{sections}{LONE}{sections}Resources: {{}}"));
+    assert_eq!(
+        said.first("seen"),
+        r#"These keys are duplicates: "Parameters" on line 18, "Outputs" on line 19, "Resources" on line 20."#
+    );
+}
+
+#[test]
 fn deep_nesting_is_refused() {
     let text = format!("{LONE}Metadata:\n  {}x", "- ".repeat(50_000));
     check(&text).refused(3, "nested too deeply");

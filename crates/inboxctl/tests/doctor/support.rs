@@ -12,6 +12,7 @@ const CONSUMER: &str = "
   @Dead: { Type: AWS::SQS::Queue, Properties: { MessageRetentionPeriod: 1209600 } }
   @:
     Type: AWS::Serverless::Function
+    DependsOn: LambdaInbox
     Properties:
       VpcConfig: { SubnetIds: [subnet-1] }
       Environment:
@@ -104,6 +105,26 @@ fn each_omission_is_a_note_that_names_the_parameter() {
         let said = edited(&folder, &edits);
         assert_eq!(said.found(), expected, "{edits:?}: {}", said.text);
         assert_has(&said.text, &[part]);
+    }
+}
+
+#[test]
+fn a_consumer_must_depend_on_the_migration_directly_or_through_other_resources() {
+    let folder = project();
+    let independent = ("DependsOn: LambdaInbox", "DependsOn: News");
+    let said = edited(&folder, &[independent]);
+    assert_eq!(said.found(), ["note consumer-before-migration"; 2]);
+    assert_has(&said.first("fix"), &["DependsOn: LambdaInbox"]);
+    #[rustfmt::skip]
+    let dependencies = [
+        ("DependsOn: News", "DependsOn: [News, LambdaInbox]"),
+        ("VpcConfig:", "Policies: [!GetAtt [LambdaInbox, Outputs.DatabaseAccess]]\n      VpcConfig:"),
+        ("Resources:", "Globals: { Function: { Description: !Sub 'a ${LambdaInbox}' } }\nResources:"),
+        ("SNS::Topic }", "SNS::Topic, DependsOn: Gate }\n  Gate: { Type: AWS::SNS::Topic, Properties: { DisplayName: !Ref LambdaInbox } }"),
+    ];
+    for dependency in dependencies {
+        let said = edited(&folder, &[independent, dependency]);
+        assert!(said.found().is_empty(), "{dependency:?}: {}", said.text);
     }
 }
 

@@ -42,7 +42,15 @@ fn nested_stacks_get_their_parameters_and_give_their_outputs() {
         ("parts/q.yaml", QUEUE),
         ("r.yaml", &reader("!Ref Source")),
     ]);
-    assert_has(&folder.run("top.yaml").text, &["nested stack Work"]);
+    assert_has(
+        &folder.run("top.yaml").text,
+        &["nested stack Work", "also pass its"],
+    );
+    let alone = Folder::of(top).run("t.yaml --json");
+    assert_has(
+        &alone.text,
+        &["Post in t.yaml: not read; its file parts/q.yaml was not found"],
+    );
     let all = folder.run("r.yaml top.yaml --json");
     assert_eq!(all.found(), SLOW);
     assert_has(&all.text, &["timeout is 7 s", r#""not_checked": []"#]);

@@ -13,6 +13,8 @@ const LOGICAL_ID = /^[A-Za-z0-9]+$/;
 const DESTINATION_ARN = /^arn:[\w-]+:(sqs|sns):[\w:.-]+$/;
 /** In seconds. Lambda allows the longer timeout only on Managed Instances. */
 const [ASSUMED_TIMEOUT, LONGEST_TIMEOUT] = [900, 5400];
+/** In seconds. Below this timeout, the time that the inbox reserves is a noticeable part of it. */
+const SHORT_TIMEOUT = 10;
 /** In seconds. A failing message blocks its FIFO group for just over four days. */
 const FIFO_WAIT = 360_000;
 
@@ -45,6 +47,7 @@ function add(args, usage) {
     [fifo ? 'fifo' : 'sqs']: true,
     publishes: destinations.length > 0,
     'has-timeout': given.timeout !== undefined,
+    'short-timeout': Number(timeout) < SHORT_TIMEOUT,
     'has-files': hasFiles,
     'fixed-periods': existsSync('inbox/alarms.yaml') && !readFileSync('inbox/alarms.yaml').includes('!Ref EvaluationPeriods'),
   };

@@ -5,6 +5,7 @@ use crate::call::Error;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
 use regex_lite::Regex;
 use std::path::Path;
+use std::process::Command;
 use std::{env, fs};
 
 /// Matches a git URL. The capture groups are the scheme, the credentials, the host with the path,
@@ -47,8 +48,8 @@ impl Origin {
             .or_else(|| env::var("INBOX_REPO").ok())
             .filter(|location| !location.is_empty())
             .ok_or(
-                "cannot locate lambda-inbox: give --from its git URL, or the output folder of \
-                 `make dist`",
+                "cannot locate lambda-inbox: give --from its git URL or the output folder of \
+                 `make dist`, or export either as INBOX_REPO",
             )?;
         let Ok(folder) = fs::canonicalize(&location) else {
             return Self::from_git(&location);
@@ -61,6 +62,24 @@ impl Origin {
             dist: location,
             ..Self::default()
         })
+    }
+
+    pub(super) fn lacks_commit(&self) -> bool {
+        !self.url.is_empty() && self.commit.is_empty()
+    }
+
+    /// Sets the commit to the one that a package manager would install from the URL now. Returns
+    /// `None` if git can't read the repository.
+    pub(super) fn pin_to_head(&mut self) -> Option<()> {
+        let mut git = Command::new("git");
+        git.args(["ls-remote", &self.url, "HEAD"]);
+        let listed = git.env("GIT_TERMINAL_PROMPT", "0").output().ok()?.stdout;
+        let listed = String::from_utf8(listed).ok()?;
+        let head = listed
+            .lines()
+            .find_map(|line| line.strip_suffix("\tHEAD"))?;
+        head.clone_into(&mut self.commit);
+        Some(())
     }
 
     /// Parses a git URL and removes its credentials, which may contain a password or a token. Only

@@ -7,37 +7,65 @@ use saphyr::{
 };
 use saphyr_parser::{Event, Parser, SpannedEventReceiver};
 use serde_json::{Map, Value, json};
+use std::collections::HashSet;
 
 /// Parsed YAML documents in which each node has its position in the source.
 #[derive(Debug, Default)]
 pub(crate) struct Marked {
     pub(crate) documents: Vec<Node>,
-    /// The line of the first duplicate key. For such a key, the last value wins.
-    pub(crate) duplicate_key_line: Option<usize>,
+    /// Each key that its mapping already has, with its line. For such a key, the last value wins.
+    pub(crate) duplicate_keys: Vec<(String, usize)>,
 }
 
 /// Parses all documents in `text`, and fails if they are nested too deeply or expand too much.
 pub(crate) fn read(text: &str) -> Result<Marked, ScanError> {
-    let mut loader = YamlLoader::default();
-    // This second loader rejects duplicate keys, and is used only to locate the first of them.
-    let mut strict_loader = YamlLoader::<Node>::default();
+    let mut loader = YamlLoader::<Node>::default();
     loader.allow_duplicate_keys(true);
     let mut limits = Limits::default();
+    let mut keys = Keys::default();
     for event in Parser::new_from_iter(text.chars()) {
         let (mut event, span) = event?;
         let checked = limits.check(&event);
         checked.map_err(|problem| ScanError::new(span.start, problem))?;
+        keys.record(&event, span.start.line());
         if let Event::Scalar(scalar, ScalarStyle::Plain, _, None) = &mut event {
             *scalar = from_yaml_1_1(scalar).into();
         }
-        strict_loader.on_event(event.clone(), span);
         loader.on_event(event, span);
     }
     loader.error().cloned().map_or(Ok(()), Err)?;
     Ok(Marked {
         documents: loader.into_documents(),
-        duplicate_key_line: strict_loader.error().map(|error| error.marker().line()),
+        duplicate_keys: keys.duplicates,
     })
+}
+
+/// Finds duplicate keys in the parser's events, because the loader can only report the first.
+#[derive(Default)]
+struct Keys {
+    /// For each open mapping, its keys and whether its last node was a key. `None` is a sequence.
+    open: Vec<Option<(HashSet<String>, bool)>>,
+    duplicates: Vec<(String, usize)>,
+}
+
+impl Keys {
+    fn record(&mut self, event: &Event<'_>, line: usize) {
+        if matches!(event, Event::MappingEnd | Event::SequenceEnd) {
+            self.open.pop();
+        } else if let Some(Some((keys, is_key))) = self.open.last_mut() {
+            *is_key = !*is_key;
+            if *is_key
+                && let Event::Scalar(key, ..) = event
+                && !keys.insert(key.to_string())
+            {
+                self.duplicates.push((key.to_string(), line));
+            }
+        }
+        if matches!(event, Event::MappingStart(..) | Event::SequenceStart(..)) {
+            self.open
+                .push(matches!(event, Event::MappingStart(..)).then(Default::default));
+        }
+    }
 }
 
 /// Rewrites a YAML 1.1 scalar such as `yes` or `1_000` in its YAML 1.2 form, because CloudFormation

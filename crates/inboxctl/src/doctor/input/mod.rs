@@ -9,4 +9,5 @@ mod cloudformation;
 pub(super) mod paths;
 mod terraform;
 
+pub(crate) use cloudformation::references::references;
 pub(crate) use cloudformation::source::Source;

@@ -33,8 +33,8 @@ pub(crate) struct Deployment {
     pub(crate) alarm_topics: Vec<Topic>,
     pub(crate) databases: Vec<Database>,
     /// Set if a YAML or JSON key appears twice in the same object. Holds the template's declaration
-    /// and the line number of the first duplicate.
-    pub(crate) duplicate_template_key: Option<(Declaration, usize)>,
+    /// and each duplicate with its line number.
+    pub(crate) duplicate_template_keys: Option<(Declaration, Vec<(String, usize)>)>,
     /// The assumptions that the findings are based on, which may not hold after deployment.
     pub(crate) assumed: Vec<String>,
     /// One short line for each value that could not be determined, with a hint on how to check it.

@@ -90,6 +90,8 @@ pub(crate) struct Function {
     pub(crate) name_in_alarms: Setting<String>,
     /// The nested application that declares the function.
     pub(crate) application: Option<Application>,
+    /// Whether the function's stack nests an `inbox.yaml` that the function doesn't depend on.
+    pub(crate) may_precede_migration: bool,
 }
 
 impl Function {

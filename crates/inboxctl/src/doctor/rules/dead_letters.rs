@@ -1,6 +1,7 @@
 //! Rules for dead-letter queues: their existence, type, retention period and contents.
 
 use super::fix::{REDRIVE, RETENTION, redrive_policy};
+use super::receives::RECEIVES_PROPOSED;
 use super::{Finding, Mapping, Severity, show};
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::Queue;
@@ -9,8 +10,6 @@ use lambda_inbox_connect::Arn;
 use lambda_inbox_connect::facts;
 
 const RETENTION_MAX: u64 = facts::RETENTION_MAX.as_secs();
-/// The `maxReceiveCount` to propose together with a new dead-letter queue.
-const RECEIVES_PROPOSED: u64 = 20;
 
 /// Reports a queue without a dead-letter queue. This is only a note if the queue is itself a
 /// dead-letter queue, because the chain must end somewhere.

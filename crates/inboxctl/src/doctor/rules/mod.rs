@@ -97,7 +97,7 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
         report.add_unchecked(deployment);
         report.assumed.extend(deployment.assumed.clone());
         findings.extend(batches::reserved_concurrency(deployment, deployments));
-        findings.extend(duplicate_template_key(deployment));
+        findings.extend(duplicate_template_keys(deployment));
         findings.extend(deployment.unknown_events.iter().map(unknown_event));
         findings.extend(alarms::never_firing(deployment, &dead_letter_queues));
         findings.extend(
@@ -153,19 +153,23 @@ fn unknown_variables(mapping: &Mapping) -> Vec<String> {
     names.into_iter().map(line).collect()
 }
 
-/// Reports the first YAML or JSON key that appears twice in the same object of a template.
-fn duplicate_template_key(deployment: &Deployment) -> Option<Finding> {
-    let (declaration, line) = deployment.duplicate_template_key.as_ref()?;
+/// Reports the YAML or JSON keys that appear twice in the same object of a template.
+fn duplicate_template_keys(deployment: &Deployment) -> Option<Finding> {
+    let (declaration, keys) = deployment.duplicate_template_keys.as_ref()?;
     let mut location = declaration.locate("");
-    location.line = location.line.and(Some(*line));
+    location.line = location.line.and(keys.first().map(|(_, line)| *line));
+    let keys = Vec::from_iter(
+        keys.iter()
+            .map(|(key, line)| format!("{key:?} on line {line}")),
+    );
     Some(Finding {
         severity: Severity::Warning,
         code: "duplicate-key",
         subject: "the template".to_owned(),
         location,
-        seen: format!("The key on line {line} is a duplicate."),
+        seen: format!("These keys are duplicates: {}.", keys.join(", ")),
         why: "Only the last one counts. The first is neither checked nor deployed.".to_owned(),
-        fix: "Merge the two. When you apply a fix, add its lines to the existing resource."
+        fix: "Merge each with the earlier key. Add any printed lines to the existing section or resource."
             .to_owned(),
     })
 }

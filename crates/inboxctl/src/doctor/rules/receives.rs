@@ -15,11 +15,10 @@ use std::time::Duration;
 
 /// Messages should survive an outage this long without moving to the DLQ.
 const OUTAGE_TO_SURVIVE: Duration = Duration::from_secs(3600);
-/// The highest `maxReceiveCount` that a fix proposes. A higher count would waste more attempts on
-/// messages that can never succeed.
-const RECEIVES_PROPOSED_MAX: u64 = 20;
-/// The visibility timeout to propose if even [`RECEIVES_PROPOSED_MAX`] receives would be used up
-/// too soon.
+/// The `maxReceiveCount` that a fix proposes. With fewer receives, one slow message can take healthy
+/// ones along to the DLQ, and more would waste attempts on messages that can never succeed.
+pub(super) const RECEIVES_PROPOSED: u64 = 22;
+/// The visibility timeout to propose if the receives would be used up too soon.
 const LONG_VISIBILITY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A failing message should hold its FIFO group for at least this long.
@@ -181,18 +180,18 @@ pub(crate) fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
         .redrive
         .value()
         .and_then(|redrive| redrive.receives_max);
-    let receives_min = current.unwrap_or_default().max(RECEIVES_ADVISED);
-    [visibility_min, LONG_VISIBILITY_TIMEOUT]
+    let receives = current
+        .unwrap_or_default()
+        .max(RECEIVES_PROPOSED)
+        .next_multiple_of(2);
+    let is_enough = |visibility: &Duration| {
+        total_retry_delay(mapping, *visibility, receives, SHORTEST_DELAY_QUARTERS)
+            >= Some(OUTAGE_TO_SURVIVE)
+    };
+    let visibility = [visibility_min, LONG_VISIBILITY_TIMEOUT]
         .into_iter()
-        .find_map(|visibility| {
-            let is_enough = |receives: &u64| {
-                total_retry_delay(mapping, visibility, *receives, SHORTEST_DELAY_QUARTERS)
-                    >= Some(OUTAGE_TO_SURVIVE)
-            };
-            let receives =
-                (receives_min..=receives_min.max(RECEIVES_PROPOSED_MAX)).find(is_enough)?;
-            Some((visibility, receives.next_multiple_of(2)))
-        })
+        .find(is_enough)?;
+    Some((visibility, receives))
 }
 
 /// Returns a snippet that applies [`propose_settings`]. It also raises the queue's retention period
@@ -200,7 +199,7 @@ pub(crate) fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
 fn longer_retries_snippet(mapping: &Mapping, redrive: &Redrive) -> String {
     let queue = &mapping.queue;
     let (visibility, receives) = propose_settings(mapping).unzip();
-    let receives = receives.unwrap_or(RECEIVES_PROPOSED_MAX);
+    let receives = receives.unwrap_or(RECEIVES_PROPOSED);
     let mut changes = Vec::new();
     if let Some(visibility) = visibility.filter(|_| visibility != queue.visibility_timeout) {
         changes.push((&VISIBILITY_TIMEOUT, visibility.as_secs().to_string()));

@@ -27,6 +27,7 @@ pub(super) fn check(deployment: &Deployment, deployments: &[Deployment]) -> Vec<
         findings.extend(outside_vpc(consumer, &prunes, inbox));
         if let Some(inbox) = inbox {
             findings.extend(not_pruned(consumer, &consumers, &prunes, inbox));
+            findings.extend(before_migration(consumer, inbox));
             findings.extend(without_alarms(consumer, deployments));
             findings.extend(unlisted_destinations(consumer, deployment, &prunes, inbox));
         }
@@ -80,6 +81,22 @@ fn not_pruned(
     );
     finding.subject.clone_from(&inbox.name);
     Some(finding)
+}
+
+fn before_migration(consumer: &Function, inbox: &Application) -> Option<Finding> {
+    let inbox = &inbox.name;
+    let seen = format!("The function doesn't depend on {inbox}, which runs the migration.");
+    let why = "New code can go live before its tables exist, and its messages fail until they do.";
+    let fix = format!("Add DependsOn: {inbox} to the function, next to its Type.");
+    consumer.may_precede_migration.then(|| {
+        let location = consumer.declaration.locate("");
+        note(
+            "consumer-before-migration",
+            consumer,
+            location,
+            [&seen, why, &fix],
+        )
+    })
 }
 
 fn without_alarms(consumer: &Function, deployments: &[Deployment]) -> Option<Finding> {

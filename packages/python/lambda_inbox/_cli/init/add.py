@@ -17,6 +17,8 @@ LOGICAL_ID = r"[A-Za-z0-9]+"
 DESTINATION_ARN = r"arn:[\w-]+:(sqs|sns):[\w:.-]+"
 # In seconds. Lambda allows the longer timeout only on Managed Instances.
 ASSUMED_TIMEOUT, LONGEST_TIMEOUT = 900, 5400
+# In seconds. Below this timeout, the time that the inbox reserves is a noticeable part of it.
+SHORT_TIMEOUT = 10
 # In seconds. A failing message blocks its FIFO group for just over four days.
 FIFO_WAIT = 360_000
 
@@ -42,10 +44,12 @@ def add(arguments: argparse.Namespace) -> int:
     if problem := _problem_with(arguments):
         arguments.refuse(problem)
     has_files, alarms = Path("inbox/inbox.yaml").exists(), Path("inbox/alarms.yaml")
+    timeout = int(arguments.timeout or ASSUMED_TIMEOUT)
     facts = {
         "fifo" if arguments.fifo else "sqs": True,
         "publishes": arguments.publish_to,
         "has-timeout": arguments.timeout,
+        "short-timeout": timeout < SHORT_TIMEOUT,
         "has-files": has_files,
         "fixed-periods": alarms.exists() and b"!Ref EvaluationPeriods" not in alarms.read_bytes(),
     }
@@ -58,7 +62,7 @@ def add(arguments: argparse.Namespace) -> int:
         "destinations": _arn_list(arguments.publish_to),
         # `sam build` needs the matching interpreter, and the user has this one.
         "runtime": f"python3.{sys.version_info.minor}",
-        **_queue_settings(int(arguments.timeout or ASSUMED_TIMEOUT), arguments.fifo),
+        **_queue_settings(timeout, arguments.fifo),
     }
     origin = Origin() if has_files else find_origin(arguments.place)
     project = render_templates(TEMPLATES, words, values, origin)

@@ -24,7 +24,9 @@ class Origin(NamedTuple):
 def find_origin(given: str | None) -> Origin:
     place = given or _installed_from() or os.environ.get("INBOX_REPO")
     if not place:
-        raise RuntimeError("cannot locate lambda-inbox: give --from its git URL, or the output folder of `make dist`")
+        raise RuntimeError(
+            "cannot locate lambda-inbox: give --from its git URL or the output folder of `make dist`, or export either as INBOX_REPO"
+        )
     if not os.path.exists(place):
         return _from_git(place)
     is_repository = any(Path(place, name).exists() for name in (".git", "HEAD"))

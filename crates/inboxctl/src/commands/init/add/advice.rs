@@ -7,8 +7,6 @@ use crate::doctor::rules::propose_settings;
 use lambda_inbox_connect::table::{POISON_RETRY_S, REPORT_BATCH_ITEM_FAILURES, RETRY_PAUSE_MAX_S};
 use std::time::Duration;
 
-/// With fewer receives, one slow message can take healthy ones along to the DLQ.
-const RECEIVES_MIN: u64 = 22;
 /// The timeout to assume if it is unknown, which is the longest of an ordinary function.
 const ASSUMED_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -74,7 +72,7 @@ pub(super) fn advise(
     planned.function.timeout.get_or_insert(ASSUMED_TIMEOUT);
     planned.queue.is_fifo = Some(is_fifo && !prefers_progress);
     planned.queue.redrive = Setting::Is(Redrive {
-        receives_max: Some(current.unwrap_or_default().max(RECEIVES_MIN)),
+        receives_max: current,
         dlq: Box::default(),
     });
     let (visibility, mut receives) = propose_settings(&planned).ok_or_else(|| {

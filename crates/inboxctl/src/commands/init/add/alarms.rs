@@ -122,7 +122,7 @@ fn watched_parts(
 ) -> [(&'static str, String); 5] {
     let topic = applications(&plan.root, FILE)
         .find_map(|(_, alarms)| alarms["Parameters"].get("TopicArn").map(yaml));
-    let description = r#", Description: "The SNS topic for alarms, or none""#;
+    let description = r#", Description: "The ARN of the SNS topic for alarms, or the word none""#;
     let topic = topic.unwrap_or_else(|| plan.parameter("InboxAlarmTopicArn", description));
     let dlq = queue.dlq_name.clone().unwrap_or_else(|| {
         let suffix = id.trim_start_matches("LambdaInboxAlarms");

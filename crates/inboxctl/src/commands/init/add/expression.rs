@@ -1,6 +1,6 @@
 //! Inspects and prints a template's unevaluated values.
 
-use crate::doctor::{entries, items};
+use crate::doctor::{entries, items, references};
 use serde_json::Value;
 
 /// Writes a value as one line of YAML, with the short form of each intrinsic function.
@@ -52,27 +52,18 @@ pub(super) fn as_call(value: &Value) -> Option<(&str, &Value)> {
 /// Returns whether a value refers to this resource or parameter, in any branch. With an attribute,
 /// such as `Jobs.Arn`, only references to that attribute count.
 pub(super) fn refers_to(value: &Value, name: &str) -> bool {
-    let is_name = |target: &str| {
+    references(value).iter().any(|target| {
         let rest = target.strip_prefix(name);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '}']))
-    };
-    let is_direct = match as_call(value) {
-        Some(("Ref" | "Fn::GetAtt", argument)) => {
-            target_of(argument).is_some_and(|target| is_name(&target))
-        }
-        Some(("Fn::Sub", argument)) => {
-            let pattern = argument.as_str().or(argument[0].as_str());
-            pattern.is_some_and(|pattern| pattern.split("${").skip(1).any(is_name))
-        }
-        _ => false,
-    };
-    is_direct || children(value).any(|child| refers_to(child, name))
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    })
 }
 
 /// Returns the entries of all maps in a value, at any depth and in any branch.
 pub(super) fn nested_entries(value: &Value) -> Vec<(&String, &Value)> {
-    let below = children(value).flat_map(nested_entries);
-    entries(value).chain(below).collect()
+    let children = items(value).chain(entries(value).map(|(_, item)| item));
+    entries(value)
+        .chain(children.flat_map(nested_entries))
+        .collect()
 }
 
 /// Returns whether a path of keys leads to a value in every branch of any `!If` on the way.
@@ -89,10 +80,6 @@ pub(super) fn is_always_set(value: &Value, path: &[&str]) -> bool {
 /// Returns the value at a path of keys, or null.
 pub(super) fn at<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
     path.iter().fold(value, |value, key| &value[*key])
-}
-
-fn children(value: &Value) -> impl Iterator<Item = &Value> {
-    items(value).chain(entries(value).map(|(_, item)| item))
 }
 
 /// Returns the argument of `Ref` or `Fn::GetAtt` in its short form, such as `Jobs.Arn`.

@@ -5,7 +5,7 @@ use super::destinations::{Destination, if_any_exists};
 use super::expression::{as_call, at, is_always_set, yaml};
 use super::inbox::Inbox;
 use super::permissions;
-use super::plan::Plan;
+use super::plan::{Plan, explanation};
 use crate::doctor::Setting;
 use crate::doctor::parts::Mapping;
 use lambda_inbox_connect::facts::MAXIMUM_CONCURRENCY;
@@ -22,7 +22,6 @@ pub(super) fn extend(
     consumer: &Consumer,
     inbox: &Inbox,
     destinations: &[Destination],
-    language: &str,
 ) {
     let needs_connection = needs_connection(plan, consumer, inbox);
     let secret = consumer.variable(DB_SECRET_ARN.name).map(yaml);
@@ -53,11 +52,7 @@ pub(super) fn extend(
     variables.retain(|(name, _)| consumer.variable(name).is_none());
     let report = consumer.variable(REPORT_BATCH_ITEM_FAILURES.name);
     if report.is_none_or(|value| value != "on" && *value != true) {
-        let comment = "Each SQS mapping must report them, or Lambda deletes failed messages.";
-        variables.push((
-            REPORT_BATCH_ITEM_FAILURES.name,
-            Some(format!("{ON} # {comment}")),
-        ));
+        variables.push((REPORT_BATCH_ITEM_FAILURES.name, Some(ON.into())));
     }
     let variables = variables
         .into_iter()
@@ -66,12 +61,14 @@ pub(super) fn extend(
     set_variables(plan, consumer, &variables);
     extend_mappings(plan, consumer);
 
-    if language == "rust" && !variables.is_empty() {
+    if consumer.runtime.starts_with("provided") && !variables.is_empty() {
         let features = match destinations.iter().any(|destination| destination.is_topic) {
             true => r#"features "aws" and "sns""#,
             false => r#"feature "aws""#,
         };
-        let note = format!("Enable the {features} of lambda-inbox in your function's Cargo.toml.");
+        let note = format!(
+            "If you haven't yet, enable the {features} of lambda-inbox in your function's Cargo.toml."
+        );
         plan.notes.push(note);
     }
 }
@@ -91,9 +88,12 @@ fn needs_connection(plan: &mut Plan, consumer: &Consumer, inbox: &Inbox) -> bool
         ));
     }
     if consumer.variable(REPORT_BATCH_ITEM_FAILURES.name).is_none() {
+        let inbox = &inbox.id;
+        plan.notes.extend(login.map(|name| format!(
+            "{id} keeps its {name}. It must connect to the database that the migration uses, which is DatabaseName on DatabaseHost in {inbox}'s Parameters."
+        )));
         plan.notes.push(format!(
-            "If {id} doesn't log in as the secret's user, add its Postgres role to ConsumerRoles in {}.",
-            inbox.id
+            "If {id} connects as a different database user than the migration, set ConsumerRoles: USER in {inbox}'s Parameters."
         ));
     }
     if inbox.is_new() {
@@ -132,7 +132,7 @@ fn set_variables(plan: &mut Plan, consumer: &Consumer, variables: &[(&str, Strin
         note.extend(
             variables
                 .iter()
-                .map(|(name, value)| format!("\n    {name}: {value}")),
+                .map(|(name, value)| format!("\n    {name}: {value}{}", explanation(name))),
         );
         plan.notes.insert(0, note);
     }
@@ -148,9 +148,11 @@ fn extend_mappings(plan: &mut Plan, consumer: &Consumer) {
         if mapping.invocations_max() == Setting::Unset
             && let Some(limit) = concurrency_limit(plan, consumer, mapping)
         {
-            let comment = "Each invocation holds connections to the database.";
-            let text = format!("{{ MaximumConcurrency: {limit} }} # {comment}");
-            plan.set(&path, "ScalingConfig", text);
+            plan.set(
+                &path,
+                "ScalingConfig",
+                format!("{{ MaximumConcurrency: {limit} }}"),
+            );
         }
     }
 }

@@ -14,7 +14,7 @@ const DATABASE: [(&str, &str); 3] = [
     ("DatabaseName", ""),
     (
         "DatabaseSecretArn",
-        ", Description: A secret with the username and password of the tables' owner",
+        ", Description: A secret with the username and password of the database user that will own the inbox's tables",
     ),
 ];
 
@@ -132,12 +132,7 @@ impl Inbox {
                     None => destination.arn.clone(),
                 },
             );
-        let comment = "The outbox sends only to these. Choose others with --publish-to.";
-        self.set(
-            plan,
-            "PublishTo",
-            format!("{} # {comment}", joined(existing, arns)),
-        );
+        self.set(plan, "PublishTo", joined(existing, arns));
     }
 
     /// A queue and its DLQ can each hold a message for 14 days, and its key must outlast both. The
@@ -175,13 +170,18 @@ impl Inbox {
     }
 
     fn join_vpc(&self, plan: &mut Plan, vpc: &Value) {
-        for name in ["SubnetIds", "SecurityGroupIds"] {
+        for (name, kind) in [
+            ("SubnetIds", "subnet"),
+            ("SecurityGroupIds", "security group"),
+        ] {
             let ids = Some(&vpc[name]).filter(|ids| !ids.is_null()).map(yaml);
             let value = match ids.filter(|ids| !ids.contains("AWS::NoValue")) {
                 Some(ids) => format!(r#"!Join [",", {ids}]"#),
                 None => {
-                    let description = r#", Description: "The consumer's, separated by commas, or empty outside a VPC""#;
-                    plan.parameter(&format!("Inbox{name}"), description)
+                    let description = format!(
+                        r#", Description: "The function's {kind} IDs, separated by commas, or empty outside a VPC""#
+                    );
+                    plan.parameter(&format!("Inbox{name}"), &description)
                 }
             };
             self.set(plan, name, value);

@@ -27,10 +27,13 @@ use consumer::Consumer;
 use inbox::Inbox;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 const TEMPLATES: [&str; 4] = ["sam/inbox.yaml", "sam/alarms.yaml", "sam/operate/", "add/"];
 /// The templates that SAM finds without `--template`, in its order.
 const USUAL_TEMPLATES: [&str; 3] = ["template.yaml", "template.yml", "template.json"];
+/// Below this timeout, the time that the inbox reserves is a noticeable part of it.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Add the migration, the prune and the alarms to an existing SAM project
 #[derive(Debug, Args)]
@@ -82,7 +85,7 @@ impl Add {
         let name = self.name.to_string();
         sharing::check(&mut plan, &consumer, &inbox, &name)?;
         let destinations = destinations::find(&plan.root, &consumer, &self.publish_to)?;
-        function::extend(&mut plan, &consumer, &inbox, &destinations, language);
+        function::extend(&mut plan, &consumer, &inbox, &destinations);
         let queues = queues::extend(&mut plan, &consumer, self.fifo)?;
         inbox.add_consumer(&mut plan, &consumer, &name, language);
         inbox.add_destinations(&mut plan, &destinations);
@@ -90,11 +93,19 @@ impl Add {
         let relay = destinations::relay(&destinations, plan.condition_of(&consumer.id).as_deref());
         alarms::extend(&mut plan, &consumer, &inbox, &name, &queues, relay, folder)?;
 
-        let origin = match has_files {
+        let mut origin = match has_files {
             true => Origin::default(),
             false => Origin::find(self.from.clone())?,
         };
-        let project = render_files(path, folder, &consumer, &inbox, language, &origin)?;
+        // The functions have their own manifest, so they could drift from the consumer's version.
+        if origin.lacks_commit() && origin.pin_to_head().is_none() {
+            let note = "git could not read lambda-inbox's repository, so pin the dependency in the new functions folder to your consumer's commit yourself.";
+            plan.notes.push(note.to_owned());
+        }
+        let mut tags = vec!["add", "on-postgres", "sqs", "inboxctl", language];
+        tags.extend((!inbox.is_new()).then_some("has-inbox"));
+        tags.extend((!destinations.is_empty()).then_some("publishes"));
+        let project = render_files(path, folder, &consumer, tags, &origin)?;
         let dist = Path::new(&origin.dist);
         let files = match has_files {
             true => Vec::new(),
@@ -136,12 +147,18 @@ fn render_files(
     template: &Path,
     folder: &Path,
     consumer: &Consumer,
-    inbox: &Inbox,
-    language: &str,
+    mut tags: Vec<&str>,
     origin: &Origin,
 ) -> Result<Project, Error> {
-    let mut tags = vec!["add", "on-postgres", "sqs", "inboxctl", language];
-    tags.extend((!inbox.is_new()).then_some("has-inbox"));
+    let timeout = consumer
+        .mappings
+        .first()
+        .and_then(|mapping| mapping.function.timeout);
+    tags.extend(
+        timeout
+            .filter(|timeout| *timeout < SHORT_TIMEOUT)
+            .map(|_| "short-timeout"),
+    );
     tags.extend(consumer.has_build_method.then_some("has-build-method"));
     let quote = |path: &Path| shell_quote_if_needed(&path.to_string_lossy());
     let option = match template == usual_template() {

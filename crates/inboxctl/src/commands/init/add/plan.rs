@@ -8,6 +8,29 @@ use std::path::Path;
 
 const SECTIONS: [&str; 4] = ["Transform", "Parameters", "Resources", "Outputs"];
 
+/// Returns the comment that explains a printed key, if it needs one.
+pub(super) fn explanation(key: &str) -> &'static str {
+    match key {
+        "LAMBDA_INBOX_PROBES" => {
+            " # Lets `inboxctl verify` send test messages. Omit it if your code filters or splits records before the inbox."
+        }
+        "LAMBDA_INBOX_REPORT_BATCH_ITEM_FAILURES" => {
+            " # Requires ReportBatchItemFailures on every SQS event, or Lambda deletes failed messages."
+        }
+        "ScalingConfig" => " # Limits database connections.",
+        "BatchSize" => " # Otherwise, later messages follow a failing one to the DLQ.",
+        "maxReceiveCount" => {
+            " # Enough deliveries to outlast an outage before a message moves to the DLQ."
+        }
+        "PublishTo" => " # The outbox sends only to these. Choose others with --publish-to.",
+        "SourceRetention" => " # The queue and its DLQ can each keep a message for 14 days.",
+        "KeyRetention" => {
+            " # How long duplicates are detected. This allows 14 more days for a redrive."
+        }
+        _ => "",
+    }
+}
+
 pub(super) struct Plan {
     /// The user's template, unevaluated.
     pub(super) root: Value,
@@ -138,7 +161,7 @@ impl Node {
                 {
                     " # Make this change inside your existing value."
                 }
-                _ => "",
+                _ => explanation(key),
             };
             let key = scalar(key);
             let text = node.text.replace('\n', &format!("\n{deeper}"));

@@ -38,8 +38,7 @@ pub(super) fn extend(
         let label = local_id(&mapping.queue).map_or_else(|| yaml(&arn), str::to_owned);
         let advised = advise(plan, mapping, &consumer.id, &label, is_fifo_if_unknown)?;
         if advised.is_fifo && mapping.batch_size != Some(1) {
-            let comment = "Otherwise, later messages follow a failing one to the DLQ.";
-            plan.set(&path, "BatchSize", format!("1 # {comment}"));
+            plan.set(&path, "BatchSize", 1);
         }
         let condition = plan
             .condition_of(path[1])

@@ -46,6 +46,12 @@ pub(super) fn check(
         ));
     }
     if functions_named(&plan.root, name).next().is_none() {
+        if let Some(own) = names_of(&plan.root, id).next() {
+            return Err(format!(
+                "{id} already has the consumer name {own}: run this command with that name, or, if \
+                 its handler uses {name}, correct ConsumerName in {inbox_id} and in the alarms"
+            ));
+        }
         plan.assumed.insert(format!(
             "{id} uses the same database as {inbox_id}; otherwise, move it to a template of its own"
         ));
@@ -53,20 +59,24 @@ pub(super) fn check(
     Ok(())
 }
 
+/// Returns the consumer names in a function's alarms.
+fn names_of<'a>(root: &'a Value, function: &'a str) -> impl Iterator<Item = &'a str> {
+    applications(root, alarms::FILE)
+        .map(|(_, properties)| &properties["Parameters"])
+        .filter(move |parameters| refers_to(&parameters["Consumer"], function))
+        .filter_map(|parameters| parameters["ConsumerName"].as_str())
+}
+
 /// Returns the logical IDs of the functions whose alarms have this consumer name.
 fn functions_named<'a>(root: &'a Value, name: &'a str) -> impl Iterator<Item = &'a String> {
-    let is_named = move |id: &str| {
-        applications(root, alarms::FILE).any(|(_, properties)| {
-            let parameters = &properties["Parameters"];
-            parameters["ConsumerName"] == name && refers_to(&parameters["Consumer"], id)
-        })
-    };
     let is_function = |resource: &Value| {
         resource["Type"]
             .as_str()
             .is_some_and(|kind| kind.ends_with("::Function"))
     };
     entries(&root["Resources"])
-        .filter(move |(id, resource)| is_function(resource) && is_named(id))
+        .filter(move |(id, resource)| {
+            is_function(resource) && names_of(root, id).any(|own| own == name)
+        })
         .map(|(id, _)| id)
 }

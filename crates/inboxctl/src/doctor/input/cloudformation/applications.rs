@@ -12,14 +12,28 @@ use crate::doctor::model::setting::Setting;
 use lambda_inbox_connect::table::PUBLISH_TO;
 use serde_json::Value;
 
-impl Template<'_> {
+impl<'a> Template<'a> {
+    /// Returns the logical ID and the stack of each `inbox.yaml` that this stack nests.
+    fn nested_inboxes(self) -> impl Iterator<Item = (&'a str, Self)> {
+        let ids = self.ids_of_type(STACK_TYPES);
+        let children = ids.filter_map(move |id| Some((id, self.child(id)?)));
+        children.filter(|(_, child)| {
+            child.root["Parameters"]["ConsumerName"].is_object()
+                && child.root["Resources"]["Prune"].is_object()
+        })
+    }
+
+    /// Returns whether this stack nests an `inbox.yaml`, but can deploy the function before any.
+    pub(super) fn may_precede_migration(self, function: &str) -> bool {
+        let mut inboxes = self.silent().nested_inboxes().peekable();
+        inboxes.peek().is_some() && !inboxes.any(|(id, _)| self.depends_on(function, id))
+    }
+
     /// Returns the prune function of each `inbox.yaml` that this stack nests.
     pub(super) fn nested_prunes(self) -> Vec<Function> {
-        let children = self
-            .ids_of_type(STACK_TYPES)
-            .filter_map(|id| self.child(id));
-        let inboxes = children.filter(|child| child.root["Parameters"]["ConsumerName"].is_object());
-        let prunes = inboxes.map(|inbox| inbox.function("Prune"));
+        let prunes = self
+            .nested_inboxes()
+            .map(|(_, inbox)| inbox.function("Prune"));
         prunes
             .filter(|prune| prune.is_prune_function() && prune.application.is_some())
             .collect()

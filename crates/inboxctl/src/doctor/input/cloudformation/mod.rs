@@ -9,6 +9,7 @@ mod key_tables;
 mod loops;
 mod nested;
 mod properties;
+pub(crate) mod references;
 mod resources;
 pub(crate) mod source;
 mod stacks;
@@ -88,10 +89,10 @@ fn deployment(silent: Template<'_>) -> Deployment {
     };
     note_unread_parts(template);
     template.note_missing_topics();
-    let duplicate_key_line = silent.stack().file.marked().duplicate_key_line;
+    let duplicate_keys = &silent.stack().file.marked().duplicate_keys;
     Deployment {
-        duplicate_template_key: duplicate_key_line
-            .map(|line| (silent.properties("").declaration, line)),
+        duplicate_template_keys: (!duplicate_keys.is_empty())
+            .then(|| (silent.properties("").declaration, duplicate_keys.clone())),
         sqs_mappings: template.sqs_mappings(),
         streams: template.stream_mappings(),
         unknown_events: silent.unknown_events(),
@@ -143,15 +144,26 @@ fn note_unread_parts(template: Template<'_>) {
         }
     }
     for id in template.ids_of_type(nested::STACK_TYPES) {
-        if template.child(id).is_none() {
-            let hint = "also pass its template, from the path that its URL ends with";
-            note_not_read(&format!("the nested stack {id}"), hint);
-        } else if let Some(child) = template.child(id)
-            && nested::template_location(template.silent(), id)
-                .is_some_and(|location| nested::is_url(&location))
-        {
-            let child = child.stack().file.path.display();
-            template.note_assumption(format!("the nested stack {id} in {path} is {child}"));
+        let location = nested::template_location(template.silent(), id);
+        let part = format!("the nested stack {id}");
+        match (template.child(id), location) {
+            (None, Some(file)) if !nested::is_url(&file) => {
+                note_not_read(
+                    &part,
+                    &format!("its file {file} was not found, so restore it or correct the path"),
+                );
+            }
+            (None, _) => {
+                note_not_read(
+                    &part,
+                    "also pass its template, from the path that its URL ends with",
+                );
+            }
+            (Some(child), Some(url)) if nested::is_url(&url) => {
+                let child = child.stack().file.path.display();
+                template.note_assumption(format!("{part} in {path} is {child}"));
+            }
+            (Some(_), _) => {}
         }
     }
     for id in template.ids_of_type(&["AWS::Pipes::Pipe"]) {

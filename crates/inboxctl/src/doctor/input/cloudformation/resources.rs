@@ -222,6 +222,7 @@ impl<'a> Template<'a> {
             destinations: properties.destinations(),
             name_in_alarms: properties.name_in_alarms(),
             application: properties.application(),
+            may_precede_migration: self.may_precede_migration(id),
             fix_target: properties.fix_target,
             declaration: properties.declaration,
         }
