@@ -78,7 +78,8 @@ pub(super) async fn check(
                 "The prune does not delete the keys of the consumer {consumer}. It has the wrong consumer name, database or schema."
             ),
             format!(
-                "Add {consumer} to LAMBDA_INBOX_PRUNE_CONSUMERS of {function}, or set `consumer` in CDK or Terraform.\nDo not change the name in the handler."
+                "Add {consumer} to LAMBDA_INBOX_PRUNE_CONSUMERS of {function}. In SAM, set ConsumerName of the nested applications inbox.yaml and alarms.yaml. In CDK or Terraform, set `consumer`.\n\
+                 The prune must also use the same database and schema as the consumer. Do not change the name in the handler."
             ),
         ))
     }
