@@ -25,12 +25,11 @@ const LISTED = 10;
 /** A call without its own ID is stored as `key:SCOPE#KEY`, and errors show only the key. @param {Call | BlockingCall} call */
 export const callId = (call) => call.id.replace(/^key:[^#]*#/, '');
 
-/** @param {string} rest */
-const command = (rest) => h('pre', {}, `${setup.commands.calls} ${rest}`);
-
 /** @param {Call | BlockingCall} call @param {string} status A key of `CALL_OUTCOMES` or `REASONS`. */
 function describe(call, status) {
-  const { name, attempt } = call;
+  const { consumer, name, attempt } = call;
+  // In a stack with several operate functions, the consumer's name selects one. Valid names need no quotes.
+  const command = (/** @type {string} */ rest) => h('pre', {}, `${setup.commands.calls} ${rest} --consumer ${consumer}`);
   return [
     p('The call ', code(name), ' for ', code(callId(call)), `: ${REASONS[status] ?? CALL_OUTCOMES[status]}.`),
     status === 'running' && quiet('It cannot be resolved yet. By default, that takes two minutes.'),
