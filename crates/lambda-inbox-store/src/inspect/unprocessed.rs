@@ -85,7 +85,7 @@ pub async fn unprocessed(
 }
 
 /// Returns a query with a row for each selected message, whose `pattern` is null if the message has
-/// been processed. The key of a mismatch belongs to another message.
+/// been processed. A mismatch counts as unprocessed, because another message stored its key.
 ///
 /// Attempts are grouped by key, or by MessageId if there is no key. Two FIFO groups can be blocked
 /// by the same key. `max` finds the address of the last attempt, because times in UTC sort correctly
