@@ -6,7 +6,7 @@ use std::error::Error;
 use std::{fmt, io};
 
 const LOST: &str = "not_done was given an error after which the service may have acted: use it \
-    only for a failure to connect, a refusal or an empty search";
+    only if the call could not connect or was refused, or if the check found nothing";
 
 /// The types and variants with which reqwest and the AWS SDK report a lost response or a 5xx status,
 /// as `Debug` prints them. A downcast would link these crates into every function.
@@ -42,6 +42,9 @@ impl CallError {
     /// If `reason` is a broken connection, a timeout or a 5xx status from `std::io`, tokio, hyper,
     /// reqwest or the AWS SDK, the outcome stays unknown, because the service may have acted. Pass
     /// the error itself, because neither its text nor another client's errors are recognized.
+    ///
+    /// In a check, a failure to connect also leaves the outcome unknown, because it says nothing
+    /// about the earlier attempt.
     pub fn not_done(reason: impl Into<BoxError>) -> Self {
         let source = reason.into();
         // A failure to connect can have a timeout or a reset as its cause.
@@ -67,6 +70,11 @@ impl CallError {
         self.is_not_done
     }
 
+    /// Returns whether this error of a check shows that the earlier attempt was not done.
+    pub(super) fn is_empty_search(&self) -> bool {
+        self.is_not_done && !sources(&*self.source).any(is_unreachable)
+    }
+
     pub(super) fn into_check_error(self, name: &str, id: Option<&str>) -> OnceError {
         OnceError::new(format!("the check of {} failed", label(name, id))).caused_by(self.source)
     }
@@ -75,6 +83,16 @@ impl CallError {
 fn is_connect_failure(error: &(dyn Error + 'static)) -> bool {
     let error = error.downcast_ref();
     error.is_some_and(hyper_util::client::legacy::Error::is_connect)
+}
+
+fn is_unreachable(error: &(dyn Error + 'static)) -> bool {
+    use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
+    let kind = error.downcast_ref().map(io::Error::kind);
+    is_connect_failure(error)
+        || matches!(
+            kind,
+            Some(ConnectionRefused | HostUnreachable | NetworkUnreachable)
+        )
 }
 
 fn is_lost_response(error: &(dyn Error + 'static)) -> bool {

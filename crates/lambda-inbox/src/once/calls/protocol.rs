@@ -170,7 +170,7 @@ impl Calls {
             };
             match inside_call(check).await {
                 Ok(value) => return self.store_result(call, &once.format, value).await,
-                Err(error) if error.is_not_done => checked_attempt = Some(attempt),
+                Err(error) if error.is_empty_search() => checked_attempt = Some(attempt),
                 Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }
@@ -198,7 +198,7 @@ impl Calls {
                     let copy = (once.format.decode)((once.format.encode)(&found));
                     return copy.ok_or_else(|| self.refuse_result(call));
                 }
-                Err(error) if error.is_not_done => {}
+                Err(error) if error.is_empty_search() => {}
                 Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
             }
         }

@@ -1,6 +1,10 @@
 //! `not_done` leaves the outcome unknown if a real client has lost the response.
 
-use lambda_inbox::CallError;
+use super::retries::attempt;
+use crate::support::World;
+use lambda_inbox::Outcome::{Failed, Processed};
+use lambda_inbox::sqlx::PgConnection;
+use lambda_inbox::{CallError, once};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
@@ -63,6 +67,31 @@ async fn reqwest_is_not_done_only_after_a_refusal() {
         for error in [plain, wrapped] {
             assert_eq!(error.is_not_done(), expected, "{fault}: {error:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_check_that_could_not_connect_does_not_repeat_the_call() {
+    let world = World::new().await;
+    let (outcome, _) = attempt(&world, async |tx: &PgConnection| {
+        once(tx, "refund", &[500], async { Err("status 504".into()) })
+            .check_after(Duration::ZERO)
+            .await?;
+        Ok(())
+    })
+    .await;
+    assert_eq!(outcome, Failed);
+    // The service has answered in the second case, so it is the handler that classifies the status.
+    for (fault, expected) in [("refuse", Failed), ("404", Processed)] {
+        let (outcome, reason) = attempt(&world, async move |tx: &PgConnection| {
+            once(tx, "refund", &[500], async { Ok("re_2".to_owned()) })
+                .check(async { Err(CallError::not_done(reqwest_error(fault).await)) })
+                .check_after(Duration::ZERO)
+                .await?;
+            Ok(())
+        })
+        .await;
+        assert_eq!(outcome, expected, "{fault}: {reason}");
     }
 }
 

@@ -34,7 +34,7 @@ async fn attempt_at(
     world.only_report()
 }
 
-async fn attempt(
+pub(super) async fn attempt(
     world: &World,
     work: impl for<'a> Work<'a> + Clone + Send + Sync + 'static,
 ) -> (Outcome, String) {
