@@ -3,9 +3,10 @@
 use crate::call::Common;
 use crate::print::shell_quote_if_needed;
 
-/// The commands that `--function` runs in the operate function.
-const OPERATE_COMMANDS: [&str; 9] = [
-    "calls", "causes", "explain", "failures", "outbox", "parked", "redrive", "relay", "status",
+/// The commands that take the operate function as `--function`.
+const OPERATE_COMMANDS: [&str; 13] = [
+    "calls", "causes", "explain", "failures", "forget", "outbox", "parked", "redrive", "relay",
+    "release", "reopen", "status", "verify",
 ];
 
 impl Common {
@@ -23,7 +24,7 @@ impl Common {
 
     /// Adds only `--stack`, and removes the placeholders that a stack makes unnecessary.
     pub(crate) fn with_stack(&self, advice: &str) -> String {
-        if self.deployment.is_none() {
+        if self.resolved_stack.is_none() {
             return advice.to_owned();
         }
         let advice = advice
@@ -34,7 +35,7 @@ impl Common {
         };
         let advice = add_options(&advice, &OPERATE_COMMANDS, &option);
         let advice = advice.replace("`inboxctl doctor`", &format!("`inboxctl {option} doctor`"));
-        // Further into a text, `migrate` comes with the variables of another server.
+        // Elsewhere in a text, `migrate` refers to another database, so don't add `--stack`.
         match advice.starts_with("inboxctl migrate") || advice.starts_with("inboxctl prune") {
             true => add_options(&advice, &["migrate", "prune"], &option),
             false => advice,

@@ -27,6 +27,7 @@ use lambda_runtime::{Context, LambdaEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
 pub(crate) use lambda_inbox_connect::aws::config as aws_config;
@@ -75,7 +76,7 @@ pub(crate) struct Common {
     pub(crate) consumer: Option<String>,
     /// The name of the stack that is in use, whether it came from the option or the variable.
     #[arg(skip)]
-    pub(crate) deployment: Option<String>,
+    pub(crate) resolved_stack: Option<String>,
     /// Whether `function` was taken from the stack, and not passed by the user.
     #[arg(skip)]
     pub(crate) is_function_from_stack: bool,
@@ -393,10 +394,13 @@ pub(crate) async fn invoke(
     })
 }
 
-/// Returns the region in an ARN or a queue URL. For a plain name, returns the user's default
-/// region.
+/// The region of the stack that is in use.
+pub(crate) static STACK_REGION: OnceLock<String> = OnceLock::new();
+
+/// Returns the region in an ARN or a queue URL. For a plain name, returns the stack's region, or
+/// else the user's default region.
 pub(crate) async fn region(name: &str) -> Result<String, Error> {
-    match lambda_inbox::address::region_of(name) {
+    match lambda_inbox::address::region_of(name).or(STACK_REGION.get().map(String::as_str)) {
         Some(region) => Ok(region.to_owned()),
         None => aws::region().await.ok_or_else(|| NO_REGION.into()),
     }

@@ -1,12 +1,12 @@
-//! Declares the commands and their options, and dispatches to them. Options that are passed on to a
-//! Lambda function unchanged are declared with their command's struct in `lambda-inbox-functions`.
+//! Declares the commands and their options. Options that are passed on to a Lambda function
+//! unchanged are declared with their command's struct in `lambda-inbox-functions`.
 
-use crate::call::{Common, Error, STACK_VARIABLE, has_database};
+use crate::call::{Common, STACK_VARIABLE};
 use crate::commands::env::Env;
 use crate::commands::init::Init;
 use crate::commands::init::add::Add;
 use crate::commands::key::KeyCommand;
-use crate::commands::pause::{PAUSE_HELP, RESUME_HELP, Switch};
+use crate::commands::pause::{PAUSE_HELP, PauseOptions, RESUME_HELP};
 use crate::commands::release::Release;
 use crate::commands::sandbox::Sandbox;
 use crate::commands::{
@@ -14,21 +14,18 @@ use crate::commands::{
     status,
 };
 use crate::doctor::Doctor;
-use crate::stack::Stack;
+use crate::redis;
 use crate::ui::Ui;
 use crate::verify::Verify;
-use crate::{dynamodb, redis};
 use clap::builder::Resettable;
-use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::redrive::{CausesRequest, Redrive};
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
-use std::process::ExitCode;
 
-const HELP: &str = "To work on a deployment, pass --stack NAME or set LAMBDA_INBOX_STACK. In a generated Terraform project, run eval \"$(terraform output -raw on_call)\" instead. Commands then find the consumer, its queues and its functions, and ignore DATABASE_URL and the other database variables. Options that you pass take precedence, and --consumer chooses among several consumers. Besides a command's own permissions, this needs:
+const HELP: &str = "To work on a deployment, pass --stack NAME or set LAMBDA_INBOX_STACK. In a generated Terraform project, run eval \"$(terraform output -raw on_call)\" instead. Commands then find the consumer, its queues and its functions, and --consumer chooses among several consumers. --stack overrides DATABASE_URL and the other database variables, but with LAMBDA_INBOX_STACK they are an error. Besides a command's own permissions, this needs:
   cloudformation  DescribeStacks and ListStackResources, also on nested stacks, and
                   GetTemplate if a CDK stack has several consumers
   lambda          ListEventSourceMappings on *, GetFunctionConfiguration on the stack's
@@ -81,7 +78,7 @@ impl Cli {
     }
 
     /// Returns the command-line definition in which a stack can supply the required options.
-    fn definition() -> clap::Command {
+    pub(crate) fn definition() -> clap::Command {
         // The options keep their type, so an empty string stands for one that was left out.
         let optional = |option: Arg| {
             option
@@ -89,14 +86,14 @@ impl Cli {
                 .default_value("")
                 .hide_default_value(true)
         };
-        let independent = |option: Arg| option.requires(Resettable::Reset);
+        let without_requirements = |option: Arg| option.requires(Resettable::Reset);
         let consumer = Arg::new("consumer")
             .long("consumer")
             .value_name("NAME")
             .display_order(99)
             .help("Choose among the consumers of the stack");
         Self::with_visible_options().mut_subcommands(|command| match command.get_name() {
-            "explain" => command.mut_arg("show_body", independent),
+            "explain" => command.mut_arg("show_body", without_requirements),
             "forget" => command.mut_arg("consumer", optional),
             "redrive" => command.mut_args(|option| match option.get_id().as_str() {
                 "from" | "to" | "consumer" => optional(option),
@@ -106,7 +103,7 @@ impl Cli {
                 .mut_arg("queue", optional)
                 .mut_arg("consumer", optional),
             "parked" => command.mut_subcommands(|action| match action.get_name() {
-                "retry" | "drop" | "skip" => action.mut_arg("all", independent),
+                "retry" | "drop" | "skip" => action.mut_arg("all", without_requirements),
                 _ => action,
             }),
             "verify" => command
@@ -179,6 +176,8 @@ pub(crate) enum Command {
         /// Also search the dead-letter queue (DLQ) of this queue, given by name, URL or ARN
         #[arg(long, value_name = "QUEUE")]
         queue: Option<String>,
+        #[arg(skip)]
+        is_queue_from_stack: bool,
         /// Also print the body of the DLQ message
         #[arg(long, requires = "queue")]
         show_body: bool,
@@ -199,10 +198,10 @@ pub(crate) enum Command {
     Release(Release),
     /// Stop a consumer from reading messages
     #[command(after_help = PAUSE_HELP)]
-    Pause(Switch),
+    Pause(PauseOptions),
     /// Let a paused consumer read messages again
     #[command(after_help = RESUME_HELP)]
-    Resume(Switch),
+    Resume(PauseOptions),
     Env(Env),
     /// Delete a message's key, so that it can be processed again
     #[command(after_help = redis::insert_before_examples(forget::HELP, redis::UNSUPPORTED_HELP))]
@@ -320,104 +319,5 @@ impl Command {
         let variable = std::env::var(STACK_VARIABLE).ok();
         let variable = variable.filter(|name| !name.is_empty() && !checks_files);
         common.stack.clone().or(variable).filter(|_| !is_local)
-    }
-
-    pub(crate) async fn run(
-        self,
-        common: &Common,
-        stack: Option<&Stack>,
-    ) -> Result<ExitCode, Error> {
-        self.check_engine_support(common)?;
-        let stack = || {
-            stack.unwrap_or_else(|| {
-                let message = format!("pass --stack NAME, or set {STACK_VARIABLE}\n");
-                clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
-            })
-        };
-        match self {
-            Self::Doctor(command) => command.run(common).await,
-            Self::Verify(command) => Box::pin(command.run(common)).await,
-            Self::Ui(command) => command.run(common).await,
-            Self::Explain {
-                command,
-                source,
-                queue,
-                show_body,
-            } => explain::run(common, command, source, queue, show_body).await,
-            Self::Status { watch } => status::run(common, watch).await,
-            Self::Failures(command) => failures::run(common, command).await,
-            Self::Causes(command) => causes::run(common, command).await,
-            Self::Release(command) => Box::pin(command.run(common)).await,
-            Self::Pause(command) => command.run(common, stack(), false).await,
-            Self::Resume(command) => command.run(common, stack(), true).await,
-            Self::Env(_) => Box::pin(Env::run(common, stack())).await,
-            Self::Forget { command, yes } => forget::run(common, command, yes).await,
-            Self::Redrive {
-                command,
-                only,
-                skip,
-                yes,
-            } => redrive::run(common, command, only, skip, yes).await,
-            Self::Reopen { command, yes } => reopen::run(common, command, yes).await,
-            Self::Prune { command, yes } => prune::run(common, command, yes).await,
-            Self::Migrate { print: true, .. } => migrate::print_script(common),
-            Self::Migrate { command, yes, .. } => migrate::run(common, command, yes).await,
-            Self::Relay => outbox::relay(common).await,
-            Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
-            Self::Parked { command, yes } => parked::run(common, command, yes).await,
-            Self::Calls { command, yes } => calls::run(common, command, yes).await,
-            Self::Key(command) => command.run(common).await,
-            Self::Init(command) => command.run(common),
-            Self::Add(command) => command.run(common),
-            Self::Sandbox(command) => command.run(common),
-            Self::Completions { shell } => {
-                // `generate` panics if it cannot write.
-                let mut script = Vec::new();
-                clap_complete::generate(shell, &mut Cli::definition(), "inboxctl", &mut script);
-                print!("{}", String::from_utf8(script)?);
-                Ok(ExitCode::SUCCESS)
-            }
-        }
-    }
-
-    /// Warns the user if this command reads only Postgres, but the environment configures an inbox
-    /// on DynamoDB or Redis. Fails instead if there is no Postgres database to read.
-    fn check_engine_support(&self, common: &Common) -> Result<(), Error> {
-        match self {
-            Self::Doctor(_)
-            | Self::Verify(_)
-            | Self::Migrate { print: true, .. }
-            | Self::Key(_)
-            | Self::Init(_)
-            | Self::Add(_)
-            | Self::Sandbox(_)
-            | Self::Redrive { .. }
-            | Self::Release(_)
-            | Self::Pause(_)
-            | Self::Resume(_)
-            | Self::Env(_)
-            | Self::Completions { .. } => {}
-            Self::Explain { .. } | Self::Forget { .. }
-                if dynamodb::table_name(common).is_some() => {}
-            Self::Explain { queue: Some(_), .. }
-                if common.function.is_none() && !has_database() => {}
-            Self::Ui(_)
-            | Self::Explain { .. }
-            | Self::Status { .. }
-            | Self::Failures(_)
-            | Self::Causes(_)
-            | Self::Forget { .. }
-            | Self::Reopen { .. }
-            | Self::Prune { .. }
-            | Self::Migrate { .. }
-            | Self::Relay
-            | Self::Outbox { .. }
-            | Self::Parked { .. }
-            | Self::Calls { .. } => {
-                dynamodb::report_unsupported(common)?;
-                redis::report_unsupported(common)?;
-            }
-        }
-        Ok(())
     }
 }

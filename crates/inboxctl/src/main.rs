@@ -9,6 +9,7 @@ mod aws;
 mod call;
 mod cli;
 mod commands;
+mod dispatch;
 mod doctor;
 mod dynamodb;
 mod interrupt;

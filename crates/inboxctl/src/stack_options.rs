@@ -6,15 +6,15 @@
     reason = "most commands need nothing from the stack but its operate function"
 )]
 
-use crate::call::{Common, Error};
+use crate::call::{Common, Error, STACK_REGION, STACK_VARIABLE};
 use crate::cli::Command;
-use crate::doctor::parts::function_name;
-use crate::stack::{Reader, Stack, dead_letter_queue};
+use crate::commands::redrive::SAFE_ONLY_IF;
+use crate::stack::{ConsumerMapping, Stack, dead_letter_queue};
 use crate::store_variables::{self, StoreVariables};
 use crate::ui::{Ui, value_for};
 use crate::verify::Verify;
 use lambda_inbox::address::name_of;
-use lambda_inbox_connect::table::{DYNAMODB_TABLE, RETENTION};
+use lambda_inbox_connect::table::{DYNAMODB_TABLE, RETENTION, RETENTION_PER_CONSUMER};
 use lambda_inbox_functions::parked::{ParkedCommand, ParkedSelection};
 use lambda_inbox_functions::redrive::{KeyKind, Redrive};
 use lambda_inbox_functions::{FunctionError, Overrides};
@@ -34,7 +34,9 @@ pub(crate) async fn apply(
     let mut stack = Stack::read(&name).await?;
     let (name, account, region) = (&stack.name, &stack.account, &stack.region);
     eprintln!("Stack {name} in account {account}, {region}");
-    common.deployment = Some(name.clone());
+    common.resolved_stack = Some(name.clone());
+    _ = STACK_REGION.set(region.clone());
+    check_database_variables(&stack, common)?;
     narrow(&mut stack, common, command).await?;
     let store = match command {
         Command::Explain { .. }
@@ -46,6 +48,16 @@ pub(crate) async fn apply(
         _ if common.function.is_some() => StoreVariables::new(),
         _ => stack.store().unwrap_or_default(),
     };
+    // The library's redrive reads these two from the environment, so they cannot be hidden.
+    for setting in [RETENTION, RETENTION_PER_CONSUMER] {
+        let can_redrive = matches!(command, Command::Redrive { .. } | Command::Ui(_));
+        if can_redrive && store_variables::differs(setting, &store) {
+            return Err(format!(
+                "{setting} is set, but a redrive must use the stack's key retention: unset it"
+            )
+            .into());
+        }
+    }
     store_variables::replace(store);
     fill_in_options(&stack, common, command).await?;
     if common.function.is_none() {
@@ -55,63 +67,55 @@ pub(crate) async fn apply(
     Ok(Some(stack))
 }
 
-/// Narrows the stack to the queue, function and consumer that the options name.
-async fn narrow(stack: &mut Stack, common: &Common, command: &mut Command) -> Result<(), Error> {
-    let (queue, function) = named_queue_and_function(command);
-    if let Some(queue) = queue
-        && !stack.choose(|reader| name_of(reader.source()) == name_of(queue))
-    {
-        eprintln!("warning: no consumer in this stack reads {queue}");
+/// Lets only the option `--stack` override the shell's database. With the variable, either of the
+/// two may be left over from earlier work.
+fn check_database_variables(stack: &Stack, common: &Common) -> Result<(), Error> {
+    for setting in store_variables::DATABASES {
+        let mut stores = stack.mappings.iter().map(|mapping| &mapping.store);
+        if setting.in_env().is_none()
+            || stores.any(|store| !store_variables::differs(setting, store))
+        {
+            continue;
+        }
+        if common.stack.is_none() {
+            return Err(format!(
+                "both {STACK_VARIABLE} and {setting} are set, and they may refer to different \
+                 databases: unset one of them, or pass --stack \"${STACK_VARIABLE}\" to use the stack"
+            )
+            .into());
+        }
+        eprintln!("note: {setting} is ignored, because this command uses a stack");
     }
-    if let Some(function) = function {
-        stack.choose(|reader| reader.function_name() == function_name(function));
-    }
-    // The other commands only use the database, which may have consumers from other stacks.
-    let needs_reader = queue.or(function).is_none()
-        && matches!(
-            command,
-            Command::Doctor(_)
-                | Command::Verify(_)
-                | Command::Ui(_)
-                | Command::Redrive { .. }
-                | Command::Release(_)
-                | Command::Pause(_)
-                | Command::Resume(_)
-                | Command::Env(_)
-        );
-    let needs_name = select_all(command).is_some()
-        || matches!(
-            command,
-            Command::Ui(_)
-                | Command::Forget { .. }
-                | Command::Redrive { .. }
-                | Command::Release(_)
-                | Command::Env(_)
-        );
-    if needs_name && (common.consumer.is_none() || stack.only_consumer().is_err()) {
-        stack.look_up_consumer_names().await;
-    }
-    match common
-        .consumer
-        .as_ref()
-        .map(|name| stack.choose_consumer(name))
-    {
-        Some(Err(error)) if needs_reader => Err(error),
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
-fn named_queue_and_function(command: &Command) -> (Option<&str>, Option<&str>) {
+/// Narrows the stack to the consumer, queue and function that the options name. A queue's name is
+/// replaced with its ARN, because the queue may be in another account.
+async fn narrow(stack: &mut Stack, common: &Common, command: &mut Command) -> Result<(), Error> {
+    // For a prune, `*` means all consumers.
+    let consumer = common.consumer.as_deref().filter(|name| *name != "*");
+    stack.look_up_consumer_names(consumer).await;
+    if let Some(name) = consumer {
+        stack.choose_consumer(name)?;
+    }
     let (queue, function) = match command {
-        Command::Explain { queue, .. } => (queue.as_deref(), None),
-        Command::Env(env) => (env.queue.as_deref(), None),
-        Command::Redrive { command, .. } => (Some(&*command.to), None),
-        Command::Release(release) => (Some(&*release.queue), None),
-        Command::Verify(verify) => (verify.queue.as_deref(), Some(&*verify.consumer_function)),
+        Command::Explain { queue, .. } => (queue.as_mut(), None),
+        Command::Env(env) => (env.queue.as_mut(), None),
+        Command::Redrive { command, .. } => (Some(&mut command.to), None),
+        Command::Release(release) => (Some(&mut release.queue), None),
+        Command::Verify(verify) => (verify.queue.as_mut(), Some(&verify.consumer_function)),
+        Command::Pause(options) | Command::Resume(options) => {
+            (None, options.consumer_function.as_ref())
+        }
         _ => (None, None),
     };
-    let is_passed = |value: &&str| !value.is_empty();
-    (queue.filter(is_passed), function.filter(is_passed))
+    if let Some(queue) = queue.filter(|queue| !queue.is_empty()) {
+        *queue = stack.choose_queue(queue)?;
+    }
+    if let Some(function) = function.filter(|function| !function.is_empty()) {
+        stack.choose_function(function)?;
+    }
+    Ok(())
 }
 
 async fn fill_in_options(
@@ -119,44 +123,44 @@ async fn fill_in_options(
     common: &Common,
     command: &mut Command,
 ) -> Result<(), Error> {
-    // `--consumer` may have chosen a function whose consumer name is unknown.
-    let unnamed = stack.distinct(|reader| reader.consumer.is_none().then(|| reader.label()));
-    let consumer = || match &common.consumer {
-        Some(name) if !unnamed.contains(&Some(name.as_str())) => Ok(name.clone()),
-        _ => stack.consumer_name(),
-    };
-    if let Some(selection) = select_all(command) {
-        selection.consumer = Some(consumer()?);
+    if let Some(selection) = parked_all_arguments(command) {
+        selection.consumer = Some(stack.consumer_name()?);
     }
     match command {
         Command::Doctor(doctor) if doctor.functions.is_empty() => {
-            doctor.functions = stack.distinct(|reader| reader.function.clone());
-            doctor.functions.extend(stack.support()?.prune);
+            doctor.functions = stack.distinct(|mapping| mapping.function.clone());
+            doctor.functions.extend(stack.inbox_functions()?.prune);
         }
         Command::Verify(verify) => fill_in_verify(stack, verify)?,
         Command::Ui(ui) => fill_in_ui(stack, ui).await,
-        Command::Explain { command, queue, .. } => {
+        Command::Explain {
+            command,
+            queue,
+            is_queue_from_stack,
+            ..
+        } => {
             if store_variables::get(DYNAMODB_TABLE).is_some() {
-                command.consumer = Some(consumer()?);
+                command.consumer = Some(stack.consumer_name()?);
             }
             if queue.is_none() {
+                *is_queue_from_stack = true;
                 *queue = stack.queue("--queue").await.unwrap_or_else(|error| {
                     eprintln!("note: no DLQ is searched: {error}");
                     None
                 });
             }
         }
-        Command::Forget { command, .. } => command.consumer = consumer()?,
+        Command::Forget { command, .. } => command.consumer = stack.consumer_name()?,
         Command::Redrive { command, .. } => {
-            command.to = queue(stack, &command.to, "--to").await?;
-            command.consumer = consumer()?;
+            command.to = queue(stack, "--to").await?;
+            command.consumer = stack.consumer_name()?;
             fill_in_redrive(stack, common, command).await?;
         }
         Command::Release(release) => {
-            release.queue = queue(stack, &release.queue, "--queue").await?;
-            release.consumer = consumer()?;
+            release.queue = queue(stack, "--queue").await?;
+            release.consumer = stack.consumer_name()?;
         }
-        Command::Prune { command, .. } => omit_own_consumers(stack, command)?,
+        Command::Prune { command, .. } => drop_redundant_consumers(stack, command)?,
         _ => {}
     }
     Ok(())
@@ -164,20 +168,17 @@ async fn fill_in_options(
 
 /// Returns the stack's function in which the command runs, or `None` if it needs none.
 fn choose_function(stack: &Stack, command: &Command) -> Result<Option<String>, Error> {
-    let needs_function = match command {
-        Command::Pause(_) | Command::Resume(_) | Command::Env(_) => false,
-        Command::Redrive { command, .. } => command.keys_kept.is_none(),
-        _ => true,
-    };
-    if !needs_function {
-        return Ok(None);
-    }
-    let support = stack.support()?;
     let is_on_postgres = stack.store().ok().is_none_or(|store| store.is_empty());
+    match command {
+        Command::Pause(_) | Command::Resume(_) | Command::Env(_) => return Ok(None),
+        Command::Redrive { .. } if !is_on_postgres => return Ok(None),
+        _ => {}
+    }
+    let functions = stack.inbox_functions()?;
     let (role, function) = match command {
-        Command::Migrate { .. } => ("migrate", support.migrate),
-        Command::Prune { .. } => ("prune", support.prune),
-        _ => ("operate", support.operate),
+        Command::Migrate { .. } => ("migrate", functions.migrate),
+        Command::Prune { .. } => ("prune", functions.prune),
+        _ => ("operate", functions.operate),
     };
     if function.is_some() || !is_on_postgres {
         return Ok(function);
@@ -203,16 +204,7 @@ fn choose_function(stack: &Stack, command: &Command) -> Result<Option<String>, E
     }
 }
 
-/// Returns the queue that the user has passed as `option`, or else the consumer's queue.
-async fn queue(stack: &Stack, passed: &str, option: &str) -> Result<String, Error> {
-    // A plain name would be looked up in the default region, which may not be the stack's.
-    let is_named = |reader: &&Reader| name_of(reader.source()) == passed;
-    if let Some(reader) = stack.readers.iter().find(is_named) {
-        return Ok(reader.source().to_owned());
-    }
-    if !passed.is_empty() {
-        return Ok(passed.to_owned());
-    }
+async fn queue(stack: &Stack, option: &str) -> Result<String, Error> {
     let no_queue =
         "the consumer reads no SQS queue: for a stream or broker, see `inboxctl parked list`";
     Ok(stack.queue(option).await?.ok_or(no_queue)?)
@@ -232,19 +224,26 @@ async fn fill_in_redrive(
         redrive.from = dead_letter_queue(&redrive.to).await?.ok_or(missing)?;
     }
     let parse = |retention: Option<String>| humantime::parse_duration(&retention?).ok();
-    let support = stack.support()?;
+    let functions = stack.inbox_functions()?;
     if !stack.store()?.is_empty() {
         redrive.keys_kept = redrive.keys_kept.or(parse(store_variables::get(RETENTION)));
-    } else if common.function.is_none() && support.operate.is_none() {
-        let missing = format!("the stack {} has no operate function", stack.name);
-        eprintln!("note: {missing}, so the database is not read; {ADD_OPERATE}");
-        if matches!(redrive.key, None | Some(KeyKind::MessageId)) {
-            let needs_key = "without the database, a redrive needs `--key other`, which is safe \
-                only if the consumer takes its key from the body or an attribute";
-            guess_key(redrive, KeyKind::Other, needs_key)?;
+    } else if common.function.is_none() && functions.operate.is_none() {
+        if redrive.key != Some(KeyKind::Other) {
+            let needs_key = format!(
+                "the stack {} has no operate function, so a redrive needs `--key other`, which is \
+                 {SAFE_ONLY_IF}; {ADD_OPERATE}",
+                stack.name
+            );
+            if redrive.key.is_some() || !redrive.dry_run {
+                return Err(needs_key.into());
+            }
+            eprintln!(
+                "note: This dry run assumes `--key other`. A real redrive needs that option, which is {SAFE_ONLY_IF}."
+            );
+            redrive.key = Some(KeyKind::Other);
         }
         let unknown = "the stack does not show the key retention: pass it as --keys-kept";
-        let retention = redrive.keys_kept.or(parse(support.retention));
+        let retention = redrive.keys_kept.or(parse(functions.retention));
         redrive.keys_kept = Some(retention.ok_or(unknown)?);
     }
     if redrive.key.is_none() && redrive.to.ends_with(".fifo") {
@@ -252,43 +251,38 @@ async fn fill_in_redrive(
             "{}; if the key is the deduplication id, no redrive is safe",
             FunctionError::NoKey
         );
-        guess_key(redrive, KeyKind::MessageId, &needs_key)?;
+        if !redrive.dry_run {
+            return Err(needs_key.into());
+        }
+        eprintln!(
+            "note: This dry run assumes `--key message-id`. For a real redrive, {needs_key}."
+        );
+        redrive.key = Some(KeyKind::MessageId);
     }
-    Ok(())
-}
-
-/// Sets the kind of key for a dry run, and fails with `reason` for a real one.
-fn guess_key(redrive: &mut Redrive, key: KeyKind, reason: &str) -> Result<(), Error> {
-    if !redrive.dry_run {
-        return Err(reason.into());
-    }
-    eprintln!("note: after this dry run, {reason}");
-    redrive.key = Some(key);
     Ok(())
 }
 
 fn fill_in_verify(stack: &Stack, verify: &mut Verify) -> Result<(), Error> {
     if verify.consumer_function.is_empty() {
         let first = stack.only_consumer()?;
-        let reader = stack.readers.iter().find(|reader| reader.reads_sqs());
-        verify.consumer_function = reader.unwrap_or(first).function.clone();
+        let mapping = stack.mappings.iter().find(|mapping| mapping.reads_sqs());
+        verify.consumer_function = mapping.unwrap_or(first).function.clone();
     }
-    verify.prune = verify.prune.take().or(stack.support()?.prune);
+    verify.prune = verify.prune.take().or(stack.inbox_functions()?.prune);
     Ok(())
 }
 
 /// Adds the function and the queue of each consumer whose name is known.
 async fn fill_in_ui(stack: &Stack, ui: &mut Ui) {
-    for name in stack.distinct(|reader| &reader.consumer) {
+    for label in stack.distinct(ConsumerMapping::label) {
         let mut stack = stack.clone();
-        stack.choose(|reader| reader.consumer == *name);
-        let Some(name) = name else {
-            let function = stack.readers[0].function_name();
-            eprintln!("warning: the consumer name of {function} is unknown: pass --consumer");
+        stack.retain_if_any(|mapping| mapping.label() == label);
+        let Ok(name) = &stack.consumer_name() else {
+            eprintln!("warning: the consumer name of {label} is unknown: pass --consumer");
             continue;
         };
         if value_for(&ui.consumer_function, name).is_none() {
-            let function = stack.readers[0].function.clone();
+            let function = stack.mappings[0].function.clone();
             ui.consumer_function.push((name.clone(), function));
         }
         if value_for(&ui.queue, name).is_none() {
@@ -302,9 +296,9 @@ async fn fill_in_ui(stack: &Stack, ui: &mut Ui) {
 
 /// Removes `--consumer` from the request if it only served to choose the prune function, because
 /// the prune functions in Node and Python reject that field.
-fn omit_own_consumers(stack: &Stack, command: &mut Overrides) -> Result<(), Error> {
+fn drop_redundant_consumers(stack: &Stack, command: &mut Overrides) -> Result<(), Error> {
     let mut request = json!(command);
-    if request["consumers"] == json!(stack.support()?.consumers) {
+    if request["consumers"] == json!(stack.inbox_functions()?.consumers) {
         request["consumers"] = json!([]);
         *command = serde_json::from_value(request)?;
     }
@@ -312,7 +306,7 @@ fn omit_own_consumers(stack: &Stack, command: &mut Overrides) -> Result<(), Erro
 }
 
 /// Returns the arguments of a `parked` command that has `--all`.
-fn select_all(command: &mut Command) -> Option<&mut ParkedSelection> {
+fn parked_all_arguments(command: &mut Command) -> Option<&mut ParkedSelection> {
     let Command::Parked {
         command:
             ParkedCommand::Retry(selection)

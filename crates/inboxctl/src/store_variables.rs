@@ -13,6 +13,15 @@ use std::sync::OnceLock;
 /// The values of settings, by their names.
 pub(crate) type StoreVariables = BTreeMap<&'static str, String>;
 
+/// The variables that select a database.
+pub(crate) const DATABASES: [Setting; 5] = [
+    DATABASE_URL,
+    DB_HOST,
+    DB_SECRET_ARN,
+    DYNAMODB_TABLE,
+    REDIS_URL,
+];
+
 static REPLACEMENT: OnceLock<StoreVariables> = OnceLock::new();
 
 pub(crate) fn get(setting: Setting) -> Option<String> {
@@ -22,19 +31,13 @@ pub(crate) fn get(setting: Setting) -> Option<String> {
     }
 }
 
-/// Hides the shell's variables for the rest of the process, and tells the user which ones.
+/// Returns whether the shell sets this variable, and the consumer has no or another value.
+pub(crate) fn differs(setting: Setting, variables: &StoreVariables) -> bool {
+    let value = setting.in_env();
+    value.is_some() && value.as_ref() != variables.get(setting.name)
+}
+
+/// Hides the shell's variables for the rest of the process.
 pub(crate) fn replace(variables: StoreVariables) {
-    for setting in [
-        DATABASE_URL,
-        DB_HOST,
-        DB_SECRET_ARN,
-        DYNAMODB_TABLE,
-        REDIS_URL,
-    ] {
-        let value = setting.in_env();
-        if value.is_some() && value.as_ref() != variables.get(setting.name) {
-            eprintln!("note: {setting} is ignored, because this command uses a stack");
-        }
-    }
     _ = REPLACEMENT.set(variables);
 }

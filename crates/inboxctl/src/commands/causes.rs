@@ -25,7 +25,7 @@ pub(crate) async fn run(common: &Common, request: CausesRequest) -> Result<ExitC
         print::json(&answer)?;
         return Ok(ExitCode::SUCCESS);
     }
-    print_causes(&answer.causes, NAMES_SHOWN);
+    print_causes(common, &answer.causes, NAMES_SHOWN);
     print_gaps(&answer);
     if answer.causes.is_empty() && answer.is_failure_log_used && !answer.is_truncated {
         println!(

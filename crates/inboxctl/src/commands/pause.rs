@@ -5,11 +5,10 @@ use crate::call::{Common, Error, aws_config};
 use crate::print::{self, format_time};
 use crate::progress::Progress;
 use crate::prompt::ask;
-use crate::stack::{Reader, Stack};
+use crate::stack::{ConsumerMapping, Stack};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use clap::Args;
-use lambda_inbox::address::name_of;
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::duration::show;
 use serde_json::json;
@@ -26,7 +25,7 @@ You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and t
 Example:
   inboxctl pause --stack payments";
 
-pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. If a FIFO queue has messages in its DLQ, first see docs/runbooks/redrive.md#recover-a-fifo-queue-in-order.
+pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, first see docs/runbooks/redrive.md#recover-a-fifo-queue-in-order.
 
 You need the same permissions as for `inboxctl pause`.
 
@@ -38,34 +37,45 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Args, Debug)]
-pub(crate) struct Switch {
+pub(crate) struct PauseOptions {
+    /// Choose the consumer by its Lambda function, if its name cannot be found
+    #[arg(long, value_name = "FUNCTION")]
+    pub(crate) consumer_function: Option<String>,
     /// Skip the confirmation prompt, which is shown only in a terminal
     #[arg(long)]
     yes: bool,
 }
 
-impl Switch {
+impl PauseOptions {
     pub(crate) async fn run(
         self,
         common: &Common,
         stack: &Stack,
         enable: bool,
     ) -> Result<ExitCode, Error> {
-        let consumer = stack.only_consumer()?.label();
-        let sources = stack.distinct(source_name).join(", ");
+        let mapping = stack.only_consumer()?;
+        let consumer = match &mapping.consumer {
+            Some(name) => name.clone(),
+            None => format!("the function {}", mapping.function_name()),
+        };
+        let stack = &match enable {
+            true => without_dlq_mappings(stack).await?,
+            false => stack.clone(),
+        };
+        let sources = stack.distinct(ConsumerMapping::source_name).join(", ");
         let verb = if enable { "Resume" } else { "Pause" };
         let question = format!("{verb} {consumer}, which reads {sources}?");
         if !ask(&question, self.yes || !stdin().is_terminal())? {
             return Ok(ExitCode::SUCCESS);
         }
-        switch_all(stack, enable).await?;
-        let timeouts = stack.readers.iter().map(|reader| reader.timeout);
+        set_all_enabled(stack, enable).await?;
+        let timeouts = stack.mappings.iter().map(|mapping| mapping.timeout);
         let timeout = timeouts.max().unwrap_or_default();
         let idle_at = humantime::format_rfc3339_seconds(SystemTime::now() + timeout).to_string();
         if common.json {
             print::json(&json!({
                 "enabled": enable,
-                "mappings": stack.distinct(|reader| reader.mapping.uuid()),
+                "mappings": stack.distinct(|mapping| mapping.configuration.uuid()),
                 "invocations_end_by": (!enable).then_some(idle_at),
             }))?;
         } else if enable {
@@ -82,26 +92,42 @@ impl Switch {
     }
 }
 
+/// Leaves out the mappings for the consumer's own DLQs, because a FIFO group loses its order if
+/// both queues are read at once.
+async fn without_dlq_mappings(stack: &Stack) -> Result<Stack, Error> {
+    let dlqs = stack.own_dead_letter_queues().await?;
+    let reads_dlq = |mapping: &ConsumerMapping| dlqs.iter().any(|dlq| dlq == mapping.source());
+    for mapping in stack.mappings.iter().filter(|mapping| reads_dlq(mapping)) {
+        let name = mapping.source_name();
+        eprintln!(
+            "note: the mapping for the DLQ {name} is left as it is. If you are recovering a FIFO queue, finish that first, or newer messages overtake those in the DLQ"
+        );
+    }
+    let mut stack = stack.clone();
+    stack.retain_if_any(|mapping| !reads_dlq(mapping));
+    Ok(stack)
+}
+
 /// Changes all mappings and waits for them. If one cannot be changed, the others still are.
-async fn switch_all(stack: &Stack, enable: bool) -> Result<(), Error> {
+async fn set_all_enabled(stack: &Stack, enable: bool) -> Result<(), Error> {
     let lambda = Client::new(&aws_config(stack.region.clone(), "LAMBDA"));
     let _progress = Progress::new("waiting for Lambda");
     let started_at = Instant::now();
-    let mut pending = Vec::from_iter(&stack.readers);
+    let mut pending = Vec::from_iter(&stack.mappings);
     let mut failures = Vec::new();
     while !pending.is_empty() {
-        for reader in std::mem::take(&mut pending) {
-            let reason = match Box::pin(advance(&lambda, reader, enable)).await {
+        for mapping in std::mem::take(&mut pending) {
+            let reason = match Box::pin(try_set_enabled(&lambda, mapping, enable)).await {
                 Ok(true) => continue,
                 Ok(false) if started_at.elapsed() < WAIT_MAX => {
-                    pending.push(reader);
+                    pending.push(mapping);
                     continue;
                 }
                 Ok(false) => format!("it is still changing after {}", show(WAIT_MAX)),
                 Err(error) => chain(&*error),
             };
             let state = if enable { "enabled" } else { "disabled" };
-            let source = source_name(reader);
+            let source = mapping.source_name();
             failures.push(format!("the mapping for {source} is not {state}: {reason}"));
         }
         if !pending.is_empty() {
@@ -116,14 +142,18 @@ async fn switch_all(stack: &Stack, enable: bool) -> Result<(), Error> {
 
 /// Returns whether the mapping has the wanted state. If not, it requests the change, unless Lambda
 /// is busy with the mapping and would reject the request.
-async fn advance(lambda: &Client, reader: &Reader, enable: bool) -> Result<bool, Error> {
-    let uuid = reader.mapping.uuid().unwrap_or_default();
-    let mapping = match lambda.get_event_source_mapping().uuid(uuid).send().await {
+async fn try_set_enabled(
+    lambda: &Client,
+    mapping: &ConsumerMapping,
+    enable: bool,
+) -> Result<bool, Error> {
+    let uuid = mapping.configuration.uuid().unwrap_or_default();
+    let current = match lambda.get_event_source_mapping().uuid(uuid).send().await {
         // The mapping was being deleted, so it reads nothing now.
         Err(error) if error.code() == Some("ResourceNotFoundException") => return Ok(true),
         response => response.map_err(request_error("lambda:GetEventSourceMapping"))?,
     };
-    match (mapping.state(), enable) {
+    match (current.state(), enable) {
         (Some("Enabled"), true) | (Some("Disabled"), false) => return Ok(true),
         (Some("Enabled" | "Disabled"), _) => {}
         _ => return Ok(false),
@@ -134,12 +164,5 @@ async fn advance(lambda: &Client, reader: &Reader, enable: bool) -> Result<bool,
             Err(request_error("lambda:UpdateEventSourceMapping")(error))
         }
         _ => Ok(false),
-    }
-}
-
-fn source_name(reader: &Reader) -> &str {
-    match reader.reads_sqs() {
-        true => name_of(reader.source()),
-        false => reader.source(),
     }
 }

@@ -134,7 +134,7 @@ impl Release {
             let blocked = read_causes(common, &request).await?;
             if !blocked.causes.is_empty() {
                 println!("These groups will continue without their failed messages:");
-                print_in_full(&blocked.causes);
+                print_in_full(common, &blocked.causes);
             } else if !blocked.is_truncated {
                 println!(
                     "No message in the failure log, apart from those in the DLQ, has had \
@@ -244,16 +244,16 @@ fn print_moved(common: &Common, causes: &[Cause]) -> Result<(), Error> {
         );
     } else {
         println!("Moved to the DLQ:");
-        print_in_full(causes);
+        print_in_full(common, causes);
         println!("{OVERTAKEN}");
     }
     Ok(())
 }
 
 /// Prints every cause and group, because each group's data needs to be corrected afterwards.
-fn print_in_full(causes: &[Cause]) {
+fn print_in_full(common: &Common, causes: &[Cause]) {
     for cause in causes {
-        print_cause(cause, usize::MAX);
+        print_cause(common, cause, usize::MAX);
     }
 }
 

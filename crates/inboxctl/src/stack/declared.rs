@@ -4,7 +4,7 @@
 //! as lambda-inbox's only next to its `Tables` resource, because an application may have a
 //! `MigrateFunction` of its own.
 
-use super::Support;
+use super::InboxFunctions;
 use super::cloudformation::{Client, Description};
 use crate::call::{Error, STACK_VARIABLE, region};
 use crate::doctor::{items, parts::function_name};
@@ -25,11 +25,11 @@ pub(super) struct Declared {
     pub(super) functions: HashSet<String>,
     /// The UUIDs of the event source mappings, whose functions may be in another stack.
     pub(super) mappings: HashSet<String>,
-    pub(super) supports: Vec<Support>,
+    pub(super) inbox_functions: Vec<InboxFunctions>,
     /// The consumer name of each function for which the deployment states it.
     pub(super) consumer_names: HashMap<String, String>,
-    /// The prune function of each consumer function for which the deployment states it.
-    pub(super) prune_functions: HashMap<String, String>,
+    /// The pairs of a consumer function and its prune function that the deployment states.
+    pub(super) prune_functions: Vec<(String, String)>,
 }
 
 /// The JSON that Terraform's `on_call` output has in place of a stack's name.
@@ -50,13 +50,10 @@ impl Declared {
         }
     }
 
-    pub(super) fn arn(&self, service: &str, resource: &str) -> String {
-        let (partition, region, account) = (&self.partition, &self.region, &self.account);
-        format!("arn:{partition}:{service}:{region}:{account}:{resource}")
-    }
-
     pub(super) fn function_arn(&self, function: &str) -> String {
-        self.arn("lambda", &format!("function:{}", function_name(function)))
+        let (partition, region, account) = (&self.partition, &self.region, &self.account);
+        let name = function_name(function);
+        format!("arn:{partition}:lambda:{region}:{account}:function:{name}")
     }
 
     /// Creates an empty deployment in the account and the region of `arn`.
@@ -77,7 +74,7 @@ impl Declared {
         })?;
         let function = function_name(&output.function_arn).to_owned();
         let mut declared = Self::new(&function, &output.function_arn)?;
-        declared.add_support([output.migrate, output.prune, output.operate]);
+        declared.add_inbox_functions([output.migrate, output.prune, output.operate]);
         declared.functions.insert(function.clone());
         declared.consumer_names.insert(function, output.consumer);
         Ok(declared)
@@ -100,8 +97,8 @@ impl Declared {
             }
         }
         // A hand-written template may migrate the tables in another way.
-        if declared.supports.is_empty() {
-            declared.add_support(outputs);
+        if declared.inbox_functions.is_empty() {
+            declared.add_inbox_functions(outputs);
         }
         Ok(declared)
     }
@@ -116,7 +113,7 @@ impl Declared {
             .extend(physical_ids("AWS::Lambda::EventSourceMapping"));
         for tables in stack.resources_of(TABLES) {
             let roles = ["Migrate", "Prune", "Operate"];
-            self.add_support(roles.map(|role| sibling(stack, &tables.logical_id, role)));
+            self.add_inbox_functions(roles.map(|role| sibling(stack, &tables.logical_id, role)));
         }
         // A generated project has these outputs, and its `alarms.yaml` has these parameters.
         for (values, function, prune) in [
@@ -138,30 +135,25 @@ impl Declared {
         let resources = &template["Resources"];
         for function in stack.resources_of(FUNCTION) {
             let dependencies = items(&resources[&function.logical_id]["DependsOn"]);
-            let tables = Vec::from_iter(
-                dependencies
-                    .filter_map(|id| id.as_str().filter(|id| resources[*id]["Type"] == TABLES)),
-            );
-            if let [tables] = tables[..]
-                && let Some(prune) = sibling(stack, tables, "Prune")
-            {
-                self.prune_functions
-                    .insert(function.physical_id.clone(), prune);
-            }
+            let prunes = dependencies
+                .filter_map(|id| id.as_str().filter(|id| resources[*id]["Type"] == TABLES))
+                .filter_map(|tables| sibling(stack, tables, "Prune"));
+            self.prune_functions
+                .extend(prunes.map(|prune| (function.physical_id.clone(), prune)));
         }
         Ok(())
     }
 
-    fn add_support(&mut self, functions: [Option<String>; 3]) {
+    fn add_inbox_functions(&mut self, functions: [Option<String>; 3]) {
         if functions.iter().all(Option::is_none) {
             return;
         }
         let [migrate, prune, operate] = functions.map(|name| Some(self.function_arn(&name?)));
-        self.supports.push(Support {
+        self.inbox_functions.push(InboxFunctions {
             migrate,
             prune,
             operate,
-            ..Support::default()
+            ..InboxFunctions::default()
         });
     }
 }

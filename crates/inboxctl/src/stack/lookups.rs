@@ -1,7 +1,6 @@
-//! Looks up the parts of a stack that only some commands need: its queues in SQS, and consumer
-//! names that only the database knows.
+//! Looks up the parts of a stack that are in SQS, and consumer names that only the database knows.
 
-use super::{Reader, Stack};
+use super::{ConsumerMapping, Stack};
 use crate::aws::request_error;
 use crate::call::{Call, Common, Error, FunctionKind, region};
 use crate::print::escape_for_terminal;
@@ -10,21 +9,20 @@ use lambda_inbox::sqs::Queue;
 use lambda_inbox_connect::chain;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long to wait for consumer names, because `pause` must not hang while the database is down.
+const NAMES_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Stack {
     /// Returns the ARN of the consumer's SQS queue, or `None` if it reads no queue. If it reads
     /// several, the error tells the user to choose one with `option`.
     pub(crate) async fn queue(&self, option: &str) -> Result<Option<String>, Error> {
         self.only_consumer()?;
-        let queues = self.distinct(|reader| reader.reads_sqs().then(|| reader.source()));
-        let mut queues = Vec::from_iter(queues.into_iter().flatten());
-        if queues.len() > 1 {
-            // While a FIFO queue is being recovered, the consumer also reads its DLQ.
-            for queue in queues.clone() {
-                let dlq = dead_letter_queue(queue).await?;
-                queues.retain(|other| Some(*other) != dlq.as_deref());
-            }
-        }
+        let dlqs = self.own_dead_letter_queues().await?;
+        let mut queues = self.queues();
+        queues.retain(|queue| dlqs.iter().all(|dlq| dlq != queue));
         if queues.len() > 1 {
             let names = Vec::from_iter(queues.into_iter().map(name_of)).join(", ");
             let fix = format!("choose one with {option}: {names}");
@@ -33,26 +31,60 @@ impl Stack {
         Ok(queues.pop().map(str::to_owned))
     }
 
-    /// Asks the database for the name of each consumer that the stack does not name, as is the case
-    /// if its prune function is set up for all consumers. A name that is not found stays unknown.
-    pub(crate) async fn look_up_consumer_names(&mut self) {
-        for index in 0..self.readers.len() {
-            let reader = &self.readers[index];
-            if reader.consumer.is_some() || !reader.reads_sqs() {
+    /// Returns the DLQs of the consumer's queues, if it has mappings for several queues. While a
+    /// FIFO queue is being recovered, one of those mappings is for its DLQ.
+    pub(crate) async fn own_dead_letter_queues(&self) -> Result<Vec<String>, Error> {
+        let queues = self.queues();
+        let mut dlqs = Vec::new();
+        for queue in queues.iter().filter(|_| queues.len() > 1) {
+            dlqs.extend(dead_letter_queue(queue).await?);
+        }
+        Ok(dlqs)
+    }
+
+    fn queues(&self) -> Vec<&str> {
+        let queues = self.distinct(|mapping| mapping.reads_sqs().then(|| mapping.source()));
+        queues.into_iter().flatten().collect()
+    }
+
+    /// Asks the database for the consumer names that the stack does not show, as is the case if its
+    /// prune function is set up for all consumers. A name that is not found stays unknown.
+    pub(crate) async fn look_up_consumer_names(&mut self, chosen: Option<&str>) {
+        let result = timeout(NAMES_TIMEOUT, self.add_recorded_names(chosen)).await;
+        if let Err(error) = result.unwrap_or_else(|_| Err("it took too long".into())) {
+            let reason = escape_for_terminal(&chain(&*error));
+            eprintln!("note: the consumer's name could not be looked up: {reason}");
+        }
+        let all = self.mappings.clone();
+        for mapping in &mut self.mappings {
+            let siblings = all
+                .iter()
+                .filter(|other| other.function_name() == mapping.function_name());
+            let name = siblings.flat_map(|other| &other.consumer).next();
+            mapping.consumer = mapping.consumer.take().or(name.cloned());
+        }
+    }
+
+    async fn add_recorded_names(&mut self, chosen: Option<&str>) -> Result<(), Error> {
+        // A function with several inboxes has more names than the one that the stack shows.
+        let is_named = |name: &&str| {
+            self.mappings
+                .iter()
+                .any(|mapping| mapping.consumer.as_deref() == Some(*name))
+        };
+        let missing = chosen.filter(|name| !is_named(name));
+        for mapping in &mut self.mappings {
+            if mapping.consumer.is_some() && missing.is_none() {
                 continue;
             }
-            let name = recorded_name(reader).await.unwrap_or_else(|error| {
-                let reason = escape_for_terminal(&chain(&*error));
-                eprintln!("note: the consumer's name could not be looked up: {reason}");
-                None
-            });
-            let function = reader.function_name().to_owned();
-            for reader in &mut self.readers {
-                if reader.function_name() == function && reader.consumer.is_none() {
-                    reader.consumer.clone_from(&name);
-                }
+            let names = recorded_names(mapping).await?;
+            if let Some(name) = names.iter().find(|name| Some(name.as_str()) == missing) {
+                mapping.consumer = Some(name.clone());
+            } else if names.len() == 1 || chosen.is_some() {
+                mapping.consumer = mapping.consumer.take().or(names.first().cloned());
             }
         }
+        Ok(())
     }
 }
 
@@ -92,11 +124,14 @@ impl Call for ReadersOfQueue<'_> {
     type Response = Consumers;
 }
 
-/// Returns the consumer that the database has recorded for the reader's queue, if there is only one.
-async fn recorded_name(reader: &Reader) -> Result<Option<String>, Error> {
-    let support = reader.support.as_ref();
-    let Some(operate) = support.and_then(|support| support.operate.clone()) else {
-        return Ok(None);
+/// Returns the consumers that the database has recorded for the mapping's queue, most recent first.
+async fn recorded_names(mapping: &ConsumerMapping) -> Result<Vec<String>, Error> {
+    let functions = mapping
+        .inbox_functions
+        .as_ref()
+        .filter(|_| mapping.reads_sqs());
+    let Some(operate) = functions.and_then(|functions| functions.operate.clone()) else {
+        return Ok(Vec::new());
     };
     let common = Common {
         function: Some(operate),
@@ -104,11 +139,9 @@ async fn recorded_name(reader: &Reader) -> Result<Option<String>, Error> {
     };
     let request = ReadersOfQueue {
         consumer: "inboxctl",
-        queue: reader.source(),
+        queue: mapping.source(),
         ..ReadersOfQueue::default()
     };
-    Ok(match &common.call(&request).await?.keys[..] {
-        [_, (name, _)] => Some(name.clone()),
-        _ => None,
-    })
+    let keys = common.call(&request).await?.keys;
+    Ok(keys.into_iter().skip(1).map(|(name, _)| name).collect())
 }

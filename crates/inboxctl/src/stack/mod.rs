@@ -1,8 +1,8 @@
 //! Resolves `--stack` to the consumers, functions and queues of a deployment.
 //!
 //! `declared.rs` reads the stack and its nested stacks, and `read.rs` adds their settings from
-//! Lambda. A command then narrows the [`Stack`] to what its options name. If more than one value
-//! remains for something that it needs, it fails and asks for an option.
+//! Lambda. `narrow.rs` then reduces the [`Stack`] to what the options name. If more than one value
+//! remains for something that a command needs, it fails and asks for an option.
 //!
 //! The stack's name never comes from `samconfig.toml`, because a command would then reach a
 //! deployment just by being run in the project's folder.
@@ -10,6 +10,7 @@
 mod cloudformation;
 mod declared;
 mod lookups;
+mod narrow;
 mod read;
 
 pub(crate) use self::lookups::{dead_letter_queue, queue_url};
@@ -17,7 +18,8 @@ pub(crate) use self::lookups::{dead_letter_queue, queue_url};
 use crate::call::Error;
 use crate::doctor::parts::function_name;
 use crate::store_variables::StoreVariables;
-use aws_sdk_lambda::types::EventSourceMappingConfiguration as Mapping;
+use aws_sdk_lambda::types::EventSourceMappingConfiguration;
+use lambda_inbox::address::name_of;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -26,28 +28,30 @@ pub(crate) struct Stack {
     pub(crate) name: String,
     pub(crate) account: String,
     pub(crate) region: String,
-    pub(crate) readers: Vec<Reader>,
-    supports: Vec<Support>,
+    pub(crate) mappings: Vec<ConsumerMapping>,
+    inbox_functions: Vec<InboxFunctions>,
+    /// The value of `--consumer`, which may not be the confirmed name of any mapping.
+    chosen_consumer: Option<String>,
 }
 
 /// An event source mapping, with the consumer that it invokes.
 #[derive(Clone)]
-pub(crate) struct Reader {
+pub(crate) struct ConsumerMapping {
     /// The consumer's name, if it is known.
     pub(crate) consumer: Option<String>,
     /// The function's ARN, including the alias that the mapping invokes.
     pub(crate) function: String,
-    pub(crate) mapping: Mapping,
+    pub(crate) configuration: EventSourceMappingConfiguration,
     pub(crate) timeout: Duration,
     pub(crate) log_group: String,
     /// Empty for an inbox on Postgres.
-    store: StoreVariables,
-    support: Option<Support>,
+    pub(crate) store: StoreVariables,
+    inbox_functions: Option<InboxFunctions>,
 }
 
-/// The functions that support an inbox on Postgres, by ARN.
+/// The functions that maintain an inbox on Postgres, by ARN.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Support {
+pub(crate) struct InboxFunctions {
     pub(crate) migrate: Option<String>,
     pub(crate) prune: Option<String>,
     pub(crate) operate: Option<String>,
@@ -57,123 +61,129 @@ pub(crate) struct Support {
     pub(crate) retention: Option<String>,
 }
 
-impl Reader {
+impl InboxFunctions {
+    /// Returns one of the candidates if they are interchangeable, as are the CDK constructs for
+    /// each source of one consumer. It prefers one that has an operate function.
+    fn one_of<'a>(candidates: &[&'a Self]) -> Option<&'a Self> {
+        let all = || candidates.iter().copied();
+        let best = all().min_by_key(|functions| functions.operate.is_none())?;
+        let is_same = |other: &Self| best.lists_by_name() && other.consumers == best.consumers;
+        (candidates.len() == 1 || all().all(is_same)).then_some(best)
+    }
+
+    fn lists(&self, consumer: &str) -> bool {
+        self.consumers.iter().any(|listed| listed == consumer)
+    }
+
+    fn lists_by_name(&self) -> bool {
+        !self.consumers.is_empty() && !self.lists("*")
+    }
+}
+
+impl ConsumerMapping {
     pub(crate) fn function_name(&self) -> &str {
         function_name(&self.function)
     }
 
     /// Returns the ARN of the queue, stream or broker. Self-managed Kafka has none.
     pub(crate) fn source(&self) -> &str {
-        self.mapping.event_source_arn().unwrap_or("its source")
+        self.configuration
+            .event_source_arn()
+            .unwrap_or("its source")
     }
 
     pub(crate) fn reads_sqs(&self) -> bool {
         self.source().contains(":sqs:")
     }
 
-    /// Returns the value of `--consumer` that chooses this reader.
+    /// Returns the queue's name, or else the source's ARN.
+    pub(crate) fn source_name(&self) -> &str {
+        match self.reads_sqs() {
+            true => name_of(self.source()),
+            false => self.source(),
+        }
+    }
+
+    /// Returns the consumer's name, or the function's if the consumer's is unknown.
     pub(crate) fn label(&self) -> &str {
         self.consumer.as_deref().unwrap_or(self.function_name())
     }
 }
 
 impl Stack {
-    /// Keeps only the matching readers and their supporting functions. If none matches, it changes
-    /// nothing and returns `false`.
-    pub(crate) fn choose(&mut self, matches: impl Fn(&Reader) -> bool) -> bool {
-        if !self.readers.iter().any(&matches) {
-            return false;
-        }
-        self.readers.retain(matches);
-        // A reader on Postgres whose supporting functions are unknown could use any of them.
-        let may_use = |reader: &Reader, support: &Support| match &reader.support {
-            Some(known) => known == support,
-            None => reader.store.is_empty(),
-        };
-        self.supports
-            .retain(|support| self.readers.iter().any(|reader| may_use(reader, support)));
-        true
-    }
-
-    /// Applies `--consumer`, which is a consumer's name or else its function's name.
-    pub(crate) fn choose_consumer(&mut self, name: &str) -> Result<(), Error> {
-        let lists_name = |support: &Support| support.consumers.iter().any(|listed| listed == name);
-        if self.supports.iter().any(lists_name) {
-            self.supports.retain(lists_name);
-        }
-        let is_unnamed = |reader: &Reader| reader.consumer.is_none();
-        if self.distinct(Reader::label).len() <= 1 && self.readers.iter().all(is_unnamed) {
-            for reader in &mut self.readers {
-                reader.consumer = Some(name.to_owned());
-            }
-        } else if !self.choose(|reader| reader.label() == name) {
-            let (stack, labels) = (&self.name, self.distinct(Reader::label).join(", "));
-            let hint = match self.readers.iter().any(is_unnamed) {
-                true => "; if it is one of the functions in this list, also pass its queue",
-                false => "",
-            };
-            let message = format!("the stack {stack} has no consumer {name}, only {labels}{hint}");
-            return Err(message.into());
-        }
-        Ok(())
-    }
-
-    /// Returns the first reader, and fails unless all readers belong to one consumer.
-    pub(crate) fn only_consumer(&self) -> Result<&Reader, Error> {
-        match self.distinct(Reader::label).len() {
+    /// Returns the first mapping, and fails unless all mappings belong to one consumer.
+    pub(crate) fn only_consumer(&self) -> Result<&ConsumerMapping, Error> {
+        match self.distinct(ConsumerMapping::label).len() {
             0 => Err(format!(
-                "no consumer in the stack {} has an event source mapping: deploy the stack again",
+                "the stack {} has no event source mapping for the consumer",
                 self.name
             )
             .into()),
-            1 => Ok(&self.readers[0]),
+            1 => Ok(&self.mappings[0]),
             _ => Err(self.several_consumers()),
         }
     }
 
     pub(crate) fn consumer_name(&self) -> Result<String, Error> {
-        let name = self.only_consumer()?.consumer.clone();
-        name.ok_or_else(|| {
-            let fix = "pass the name in your handler's code as --consumer";
-            format!(
-                "the stack {} does not show its consumer's name: {fix}",
-                self.name
-            )
-            .into()
-        })
+        let name = match &self.chosen_consumer {
+            Some(name) => Some(name.clone()),
+            None => self.only_consumer()?.consumer.clone(),
+        };
+        let unknown =
+            "cannot find the consumer's name: pass --consumer with the name that your handler uses";
+        Ok(name.ok_or(unknown)?)
     }
 
-    /// Returns the supporting functions. An inbox on DynamoDB or Redis has none.
-    pub(crate) fn support(&self) -> Result<Support, Error> {
-        match &self.supports[..] {
-            [] => Ok(Support::default()),
-            [only] => Ok(only.clone()),
-            _ => Err(self.several_consumers()),
+    /// Returns the inbox's functions. An inbox on DynamoDB or Redis has none.
+    pub(crate) fn inbox_functions(&self) -> Result<InboxFunctions, Error> {
+        match InboxFunctions::one_of(&Vec::from_iter(&self.inbox_functions)) {
+            Some(functions) => Ok(functions.clone()),
+            None if self.inbox_functions.is_empty() => Ok(InboxFunctions::default()),
+            None => Err(self.several_consumers()),
         }
     }
 
     /// Returns the consumers' variables for DynamoDB or Redis, and fails if they differ.
     pub(crate) fn store(&self) -> Result<StoreVariables, Error> {
-        match self.distinct(|reader| &reader.store)[..] {
+        match self.distinct(|mapping| &mapping.store)[..] {
             [] => Ok(StoreVariables::new()),
             [only] => Ok(only.clone()),
             _ => Err(self.several_consumers()),
         }
     }
 
-    /// Returns this value of each reader, sorted and without repetitions.
-    pub(crate) fn distinct<'a, T: Ord>(&'a self, value: impl Fn(&'a Reader) -> T) -> Vec<T> {
-        Vec::from_iter(BTreeSet::from_iter(self.readers.iter().map(value)))
+    /// Returns this value of each mapping, sorted and without repetitions.
+    pub(crate) fn distinct<'a, T: Ord>(
+        &'a self,
+        value: impl Fn(&'a ConsumerMapping) -> T,
+    ) -> Vec<T> {
+        Vec::from_iter(BTreeSet::from_iter(self.mappings.iter().map(value)))
+    }
+
+    /// Lists the names that `--consumer` accepts.
+    fn known_names(&self) -> String {
+        let listed = self
+            .inbox_functions
+            .iter()
+            .flat_map(|functions| &functions.consumers);
+        let named = self.mappings.iter().flat_map(|mapping| &mapping.consumer);
+        let names = BTreeSet::from_iter(listed.chain(named).map(String::as_str));
+        Vec::from_iter(names.into_iter().filter(|name| *name != "*")).join(", ")
     }
 
     fn several_consumers(&self) -> Error {
-        let mut labels = self.distinct(Reader::label);
-        if labels.len() < 2 {
-            let listed = self.supports.iter().flat_map(|support| &support.consumers);
-            labels = listed.map(String::as_str).collect();
-        }
-        let (stack, labels) = (&self.name, labels.join(", "));
-        format!("the stack {stack} has several consumers, so choose one with --consumer: {labels}")
-            .into()
+        let fix = match self
+            .mappings
+            .iter()
+            .all(|mapping| mapping.consumer.is_some())
+        {
+            true => format!("choose one with --consumer: {}", self.known_names()),
+            false => format!(
+                "choose one with --consumer, or else by its queue, or by --consumer-function for \
+                 pause and resume. Its functions are {}",
+                self.distinct(ConsumerMapping::function_name).join(", ")
+            ),
+        };
+        format!("the stack {} has several consumers, so {fix}", self.name).into()
     }
 }

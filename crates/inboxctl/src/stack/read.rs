@@ -1,7 +1,7 @@
 //! Completes what a deployment declares with the settings of its mappings and functions in Lambda.
 
 use super::declared::Declared;
-use super::{Reader, Stack, Support};
+use super::{ConsumerMapping, InboxFunctions, Stack};
 use crate::aws::{list_mappings, request_error};
 use crate::call::{Error, aws_config};
 use crate::doctor::parts::function_name;
@@ -9,8 +9,7 @@ use crate::store_variables::StoreVariables;
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use aws_sdk_lambda::operation::get_function_configuration::GetFunctionConfigurationOutput as Function;
-use aws_sdk_lambda::types::EventSourceMappingConfiguration as Mapping;
-use lambda_inbox_connect::aws::region as default_region;
+use aws_sdk_lambda::types::EventSourceMappingConfiguration as Configuration;
 use lambda_inbox_connect::setting::Setting;
 use lambda_inbox_connect::table::{
     DYNAMODB_TABLE, PRUNE_CONSUMERS, REDIS_URL, RETENTION, RETENTION_PER_CONSUMER,
@@ -22,15 +21,15 @@ impl Stack {
     pub(crate) async fn read(name: &str) -> Result<Self, Error> {
         let mut declared = Declared::read(name).await?;
         let lambda = Client::new(&aws_config(declared.region.clone(), "LAMBDA"));
-        for support in &mut declared.supports {
-            read_prune_settings(&lambda, support).await?;
+        for functions in &mut declared.inbox_functions {
+            read_prune_settings(&lambda, functions).await?;
         }
-        let mut readers = Vec::new();
+        let mut mappings = Vec::new();
         // A list that is filtered by a function's name omits the mappings of its aliases.
-        for mapping in list_mappings(lambda.list_event_source_mappings()).await? {
-            readers.extend(read_reader(&lambda, &declared, mapping).await?);
+        for configuration in list_mappings(lambda.list_event_source_mappings()).await? {
+            mappings.extend(read_mapping(&lambda, &declared, configuration).await?);
         }
-        if readers.is_empty() && declared.supports.is_empty() {
+        if mappings.is_empty() && declared.inbox_functions.is_empty() {
             return Err(format!(
                 "the stack {} has no function that uses lambda-inbox and has an event source \
                  mapping: pass the consumer's stack",
@@ -38,43 +37,47 @@ impl Stack {
             )
             .into());
         }
-        name_by_prune(&mut readers);
+        infer_names_from_prune(&mut mappings);
         Ok(Self {
             name: declared.name,
             account: declared.account,
             region: declared.region,
-            readers,
-            supports: declared.supports,
+            mappings,
+            inbox_functions: declared.inbox_functions,
+            chosen_consumer: None,
         })
     }
 }
 
-async fn read_prune_settings(lambda: &Client, support: &mut Support) -> Result<(), Error> {
-    if let Some(prune) = &support.prune
+async fn read_prune_settings(lambda: &Client, functions: &mut InboxFunctions) -> Result<(), Error> {
+    if let Some(prune) = &functions.prune
         && let Some(prune) = read_function(lambda, prune).await?
     {
         let names = variable(&prune, PRUNE_CONSUMERS).unwrap_or_default();
         let names = names.split(',').map(|name| name.trim().to_owned());
-        support.consumers = names.filter(|name| !name.is_empty()).collect();
+        functions.consumers = names.filter(|name| !name.is_empty()).collect();
         let is_same_for_all = variable(&prune, RETENTION_PER_CONSUMER).is_none();
-        support.retention = variable(&prune, RETENTION).filter(|_| is_same_for_all);
+        functions.retention = variable(&prune, RETENTION).filter(|_| is_same_for_all);
     }
     Ok(())
 }
 
 /// Returns `None` if the mapping is another stack's, or its function does not use lambda-inbox.
-async fn read_reader(
+async fn read_mapping(
     lambda: &Client,
     declared: &Declared,
-    mapping: Mapping,
-) -> Result<Option<Reader>, Error> {
-    let arn = mapping.function_arn().unwrap_or_default();
+    configuration: Configuration,
+) -> Result<Option<ConsumerMapping>, Error> {
+    let arn = configuration.function_arn().unwrap_or_default();
     let name = function_name(arn);
     let is_declared = declared
         .mappings
-        .contains(mapping.uuid().unwrap_or_default())
+        .contains(configuration.uuid().unwrap_or_default())
         || (declared.functions.contains(name) && arn.starts_with(&declared.function_arn(name)));
-    if !is_declared {
+    // The operate function may have a mapping too, for a queue that wakes up the relay.
+    let operate = Some(declared.function_arn(name));
+    let mut all = declared.inbox_functions.iter();
+    if !is_declared || all.any(|functions| functions.operate == operate) {
         return Ok(None);
     }
     let Some(function) = read_function(lambda, arn).await? else {
@@ -84,37 +87,34 @@ async fn read_reader(
     if consumer.is_none() && !may_have_inbox(&function) {
         return Ok(None);
     }
-    let store = read_store(&function, declared).await;
-    let prune = declared.prune_functions.get(name);
-    let prune = prune.map(|prune| declared.function_arn(prune));
-    let support = match &declared.supports[..] {
-        _ if !store.is_empty() => None,
-        [only] => Some(only),
-        several => several.iter().find(|support| support.prune == prune),
-    };
+    let store = read_store(&function);
+    let pairs = declared
+        .prune_functions
+        .iter()
+        .filter(|pair| pair.0 == name);
+    let prunes = Vec::from_iter(pairs.map(|(_, prune)| Some(declared.function_arn(prune))));
+    let mut candidates = Vec::from_iter(&declared.inbox_functions);
+    if candidates.len() > 1 && !prunes.is_empty() {
+        candidates.retain(|functions| prunes.contains(&functions.prune));
+    }
+    let functions = InboxFunctions::one_of(&candidates).filter(|_| store.is_empty());
     let log_group = function.logging_config().and_then(|logs| logs.log_group());
-    Ok(Some(Reader {
+    Ok(Some(ConsumerMapping {
         consumer,
         function: arn.to_owned(),
         timeout: Duration::from_secs(function.timeout.unwrap_or_default().try_into()?),
         log_group: log_group.map_or_else(|| format!("/aws/lambda/{name}"), str::to_owned),
-        support: support.cloned(),
+        inbox_functions: functions.cloned(),
         store,
-        mapping,
+        configuration,
     }))
 }
 
 /// Returns the function's variables for an inbox on DynamoDB or Redis.
-async fn read_store(function: &Function, declared: &Declared) -> StoreVariables {
-    let mut store = StoreVariables::new();
-    if let Some(mut table) = variable(function, DYNAMODB_TABLE) {
-        if !table.starts_with("arn:") && default_region().await.as_ref() != Some(&declared.region) {
-            table = declared.arn("dynamodb", &format!("table/{table}"));
-        }
-        store.insert(DYNAMODB_TABLE.name, table);
-    }
+fn read_store(function: &Function) -> StoreVariables {
     let entry = |setting: Setting| Some((setting.name, variable(function, setting)?));
-    store.extend(entry(REDIS_URL));
+    let mut store =
+        StoreVariables::from_iter([DYNAMODB_TABLE, REDIS_URL].into_iter().filter_map(entry));
     if !store.is_empty() {
         store.extend(entry(RETENTION));
     }
@@ -122,19 +122,21 @@ async fn read_store(function: &Function, declared: &Declared) -> StoreVariables 
 }
 
 /// Names each function that is the only consumer of a prune function with only one consumer name.
-fn name_by_prune(readers: &mut [Reader]) {
-    let all = readers.to_vec();
-    for reader in readers
+fn infer_names_from_prune(mappings: &mut [ConsumerMapping]) {
+    let all = mappings.to_vec();
+    for mapping in mappings
         .iter_mut()
-        .filter(|reader| reader.consumer.is_none())
+        .filter(|mapping| mapping.consumer.is_none())
     {
-        let mut sharing = all.iter().filter(|other| other.support == reader.support);
-        if sharing.all(|other| other.function_name() == reader.function_name())
-            && let Some(support) = &reader.support
-            && let [name] = &support.consumers[..]
+        let mut sharing = all
+            .iter()
+            .filter(|other| other.inbox_functions == mapping.inbox_functions);
+        if sharing.all(|other| other.function_name() == mapping.function_name())
+            && let Some(functions) = &mapping.inbox_functions
+            && let [name] = &functions.consumers[..]
             && name != "*"
         {
-            reader.consumer = Some(name.clone());
+            mapping.consumer = Some(name.clone());
         }
     }
 }

@@ -188,11 +188,11 @@ impl App {
     /// `--function`, or else the database.
     fn data_source_name(&self) -> String {
         let Common {
-            deployment,
+            resolved_stack,
             function,
             ..
         } = self.common.clone();
-        deployment
+        resolved_stack
             .filter(|_| self.common.is_function_from_stack)
             .or(function)
             .unwrap_or_else(describe_database)

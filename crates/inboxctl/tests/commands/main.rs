@@ -44,6 +44,7 @@ mod slips;
 mod sources;
 mod stack;
 mod stack_account;
+mod stack_mistakes;
 mod stored;
 mod support;
 mod ui;

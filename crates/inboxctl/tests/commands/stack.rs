@@ -5,16 +5,16 @@ use crate::support::inboxctl;
 use serde_json::{Value, json};
 use std::process::Command;
 
-fn inbox_variables() -> Value {
+pub(crate) fn inbox_variables() -> Value {
     json!({ "LAMBDA_INBOX_FAILURE_LOG": "on" })
 }
 
-fn prune_variables(consumers: &str) -> Value {
+pub(crate) fn prune_variables(consumers: &str) -> Value {
     json!({ "LAMBDA_INBOX_PRUNE_CONSUMERS": consumers, "LAMBDA_INBOX_RETENTION": "42d" })
 }
 
 /// A project that has used `add` for two of its three functions, and has its own migrations.
-fn added() -> State {
+pub(crate) fn added() -> State {
     let stack = |resources, parameters| Stack {
         resources,
         parameters,
@@ -70,7 +70,7 @@ fn added() -> State {
     }
 }
 
-fn without_operate() -> State {
+pub(crate) fn without_operate() -> State {
     let mut state = added();
     let inbox = state.stacks.get_mut("inbox").unwrap();
     inbox.resources = &inbox.resources[..3];
@@ -78,7 +78,11 @@ fn without_operate() -> State {
 }
 
 /// A stack without nested stacks or outputs, whose function `ship-fn` reads `source`.
-fn flat(resources: &'static [(&str, &str, &str)], source: &'static str, pruned: &str) -> State {
+pub(crate) fn flat(
+    resources: &'static [(&str, &str, &str)],
+    source: &'static str,
+    pruned: &str,
+) -> State {
     State {
         stacks: [(
             "shop",
@@ -98,14 +102,14 @@ fn flat(resources: &'static [(&str, &str, &str)], source: &'static str, pruned: 
     }
 }
 
-const ROOT_TEMPLATE: &[(&str, &str, &str)] = &[
+pub(crate) const ROOT_TEMPLATE: &[(&str, &str, &str)] = &[
     (FUNCTION, "ConsumerFunction", "ship-fn"),
     (FUNCTION, "PruneFunction", "prune-fn"),
     (FUNCTION, "OperateFunction", "operate-fn"),
     (TABLES, "Tables", "tables"),
 ];
 
-fn states(account: &Account) -> Vec<&'static str> {
+pub(crate) fn states(account: &Account) -> Vec<&'static str> {
     account.state().mappings.iter().map(|it| it[2]).collect()
 }
 
@@ -124,6 +128,7 @@ async fn a_dry_run_needs_only_the_stack_and_one_of_its_consumers() {
     assert!(said.contains("has no consumer biling"), "{said}");
 
     for choice in ["--consumer shipping", "--to parcels"] {
+        account.state().invoked.clear();
         account
             .run(&format!("--stack shop redrive --dry-run {choice}"))
             .good();
@@ -158,11 +163,13 @@ async fn only_a_dry_run_guesses_the_kind_of_key() {
 async fn the_shells_databases_are_ignored_even_without_an_operate_function() {
     let account = Account::new(without_operate()).await;
     let shell = [
-        ("LAMBDA_INBOX_STACK", "shop"),
         ("DATABASE_URL", "postgres://127.0.0.1:9/sandbox"),
         ("LAMBDA_INBOX_DYNAMODB_TABLE", "sandbox"),
     ];
-    let redrive = account.run_with("redrive --consumer shipping --key other --yes", &shell);
+    let redrive = account.run_with(
+        "redrive --stack shop --consumer shipping --key other --yes",
+        &shell,
+    );
     for part in [
         "Stack shop in account 111122223333",
         "DATABASE_URL is ignored",
@@ -171,10 +178,10 @@ async fn the_shells_databases_are_ignored_even_without_an_operate_function() {
         assert!(redrive.log.contains(part), "{}", redrive.log);
     }
     redrive.good();
-    let said = account.run_with("causes", &shell).failed(3);
+    let said = account.run_with("causes --stack shop", &shell).failed(3);
     assert!(said.contains("\"The operate function\""), "{said}");
     account
-        .run_with("explain order-7 --consumer shipping", &shell)
+        .run_with("explain order-7 --stack shop --consumer shipping", &shell)
         .good();
 }
 
@@ -204,7 +211,7 @@ async fn each_command_runs_in_its_function_unless_one_is_passed() {
 async fn a_name_that_the_stack_lacks_comes_from_the_database_or_the_user() {
     let account = Account::new(flat(ROOT_TEMPLATE, "parcels", "*")).await;
     let said = account.run("forget order-7 --stack shop").failed(3);
-    assert!(said.contains("as --consumer"), "{said}");
+    assert!(said.contains("pass --consumer"), "{said}");
     let name = |line: &str| account.run(line).json()["ConsumerName"].clone();
     assert_eq!(name("env --stack shop --json --consumer mine"), "mine");
     account.state().recorded_readers = &["shipping"];
@@ -245,7 +252,7 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
 }
 
 #[tokio::test]
-async fn pause_and_resume_wait_for_all_mappings_of_one_consumer() {
+async fn pause_stops_all_mappings_of_one_consumer_and_resume_leaves_out_its_dlq() {
     let account = Account::new(added()).await;
     account.run("pause --stack shop").failed(3);
     let said = account.run("pause --stack shop --consumer shipping").good();
@@ -255,7 +262,8 @@ async fn pause_and_resume_wait_for_all_mappings_of_one_consumer() {
     account
         .run("resume --stack shop --consumer shipping")
         .good();
-    assert_eq!(states(&account), [on; 5]);
+    // The last mapping is for the consumer's own DLQ.
+    assert_eq!(states(&account), [on, on, on, on, off]);
 }
 
 #[tokio::test]
@@ -294,6 +302,12 @@ async fn terraforms_variable_needs_no_cloudformation() {
     assert_eq!(names["ConsumerFunctionName"], "ship-fn:live");
     assert!(names["QueueUrl"].as_str().unwrap().ends_with("/parcels"));
     account.run_with("redrive --dry-run", &shell).good();
+    let sandbox = [shell[0], ("DATABASE_URL", "postgres://127.0.0.1:9/sandbox")];
+    let said = account.run_with("redrive --dry-run", &sandbox).failed(3);
+    assert!(said.contains(r#"--stack "$LAMBDA_INBOX_STACK""#), "{said}");
+    account
+        .run_with(&format!("redrive --dry-run --stack {on_call}"), &sandbox)
+        .good();
     let said = account.run_with("env --stack shpo", &shell).failed(3);
     assert!(said.contains("no stack shpo in eu-west-1"), "{said}");
 }

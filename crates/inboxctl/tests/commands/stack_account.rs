@@ -1,5 +1,6 @@
 //! An account with stacks, for the tests of `--stack`. It returns one resource or mapping per page,
-//! and a mapping takes a while to change, which no emulator does.
+//! and a mapping takes a while to change, which no emulator does. It denies requests to any region but
+//! eu-west-1.
 
 use crate::support::{Ended, with_variables};
 use percent_encoding::percent_decode_str;
@@ -38,6 +39,8 @@ pub(crate) struct State {
     /// The name of each queue from which messages were requested.
     pub(crate) received_from: Vec<String>,
     pub(crate) throttled_requests: u32,
+    /// The text in the path or the SQS action of the requests that are denied.
+    pub(crate) denied: Option<&'static str>,
 }
 
 pub(crate) struct Account {
@@ -89,6 +92,17 @@ impl State {
     fn respond(&mut self, request: &Request, url: &str) -> ResponseTemplate {
         let path = percent_decode_str(request.url.path()).decode_utf8_lossy();
         let body = request.body_json().unwrap_or(Value::Null);
+        let header = |name| {
+            request
+                .headers
+                .get(name)
+                .map_or("", |it| it.to_str().unwrap())
+        };
+        let is_denied = |text| path.contains(text) || header("x-amz-target").contains(text);
+        if self.denied.is_some_and(is_denied) || !header("authorization").contains("/eu-west-1/") {
+            let error = json!({ "__type": "AccessDeniedException", "message": "not allowed" });
+            return ResponseTemplate::new(403).set_body_json(error);
+        }
         let path = Vec::from_iter(path.trim_matches('/').split('/'));
         let answer = match (request.headers.get("x-amz-target"), &path[..]) {
             (Some(action), _) => self.sqs(action.to_str().unwrap(), &body, url),
@@ -192,6 +206,11 @@ impl State {
         self.invoked.push((name.to_owned(), event));
         json!({
             "lookup": { "keys": keys, "is_only_reader": false, "safe_age": null, "failures": [] },
+            "explain": { "id": "order-7", "now": "2027-01-01T00:00:00Z", "keys": [], "failures": [], "is_failure_log_used": true },
+            "causes": { "processed": 0, "unprocessed": 1, "is_truncated": false, "is_failure_log_used": true, "causes": [{
+                "kind": "failed", "count": 1, "scopes": {}, "message_ids": [],
+                "reason": "run `inboxctl calls accept 7` or `inboxctl reopen 2026-03-31`",
+            }] },
             "relay": { "sent": 0, "failed": 1, "parked": 0, "all_parked": 0, "oldest_seconds": 0 },
         })
     }
@@ -206,7 +225,7 @@ impl State {
         let mut attributes =
             json!({ "MessageRetentionPeriod": "1209600", "VisibilityTimeout": "300" });
         if !name.starts_with("dead-") {
-            let policy = json!({ "deadLetterTargetArn": arn("sqs", &format!("dead-{name}")), "maxReceiveCount": 9 });
+            let policy = json!({ "deadLetterTargetArn": arn("sqs", &format!("dead-{name}")), "maxReceiveCount": 1000 });
             attributes["RedrivePolicy"] = policy.to_string().into();
         }
         json!({ "QueueUrl": format!("{url}/111122223333/{name}"), "Attributes": attributes })

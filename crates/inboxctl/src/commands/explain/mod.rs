@@ -9,13 +9,14 @@ use crate::print;
 use crate::progress::Progress;
 use crate::unknown_calls;
 use lambda_inbox::sqs::{self, Queue};
+use lambda_inbox_connect::chain;
 use lambda_inbox_functions::explain::{search_queues, story};
 use lambda_inbox_functions::inspect::Explain;
 use lambda_inbox_functions::parked::ParkedRecord;
 use std::cell::Cell;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "Shows when the message was processed, by which delivery, and which calls it has made with `once`. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --stack or --queue, the command also searches the DLQ, even if there is no database to read. The JSON then has only `id` and `queue`, and the exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
+pub(crate) const HELP: &str = "Shows when the message was processed, by which delivery, and which calls it has made with `once`. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --stack or --queue, the command also searches the DLQ, even if there is no database to read. Without a database, the JSON has only `id` and `queue`. The exit code is 3 if a database is configured but cannot be read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
 
 UUIDs are not case-sensitive, but any other ID must match exactly.
 
@@ -30,6 +31,7 @@ pub(crate) async fn run(
     command: Explain,
     source: Option<String>,
     queue: Option<String>,
+    is_queue_from_stack: bool,
     show_body: bool,
 ) -> Result<ExitCode, Error> {
     let dynamodb = DynamoDbKeys::from_env(common).await?;
@@ -38,11 +40,23 @@ pub(crate) async fn run(
             LAMBDA_INBOX_DYNAMODB_TABLE, or omit --source to search all sources in Postgres"
             .into());
     }
+    // A queue that the user has not asked for must not cost the database's answer.
+    let skip_queue = |error: Error| {
+        if !is_queue_from_stack {
+            return Err(error);
+        }
+        eprintln!(
+            "note: no DLQ is searched: {}",
+            print::escape_for_terminal(&chain(&*error))
+        );
+        Ok(())
+    };
     let mut found_queue = None;
     if let Some(name) = &queue {
-        let queue = Queue::find(name, &region(name).await?).await;
-        found_queue =
-            Some(queue.map_err(|error| format!("the queue {name}: {}", sqs::text(&error)))?);
+        match Queue::find(name, &region(name).await?).await {
+            Ok(queue) => found_queue = Some(queue),
+            Err(error) => skip_queue(format!("the queue {name}: {}", sqs::text(&error)).into())?,
+        }
     }
     let progress = Progress::new("searching");
     let report_progress = move |seen| progress.set_message(format!("searched {seen} DLQ messages"));
@@ -61,8 +75,8 @@ pub(crate) async fn run(
     let has_read_keys = Cell::new(false);
     let query = async |command: &Explain| query(command).await.inspect(|_| has_read_keys.set(true));
     let answer = story(
-        command,
-        query,
+        command.clone(),
+        &query,
         found_queue.as_ref(),
         show_body,
         report_progress,
@@ -78,7 +92,13 @@ pub(crate) async fn run(
             return Ok(ExitCode::SUCCESS);
         }
     }
-    let answer = answer?;
+    let answer = match answer {
+        Err(error) if has_read_keys.get() => {
+            skip_queue(error)?;
+            Box::pin(story(command, &query, None, false, drop)).await?
+        }
+        answer => answer?,
+    };
     let parked = match dynamodb {
         Some(_) => None,
         None => parked::try_look_up(common, Some(id), consumer.clone()).await,

@@ -63,7 +63,7 @@ Examples:
     --to arn:aws:sqs:eu-central-1:111122223333:orders --consumer orders --dry-run";
 
 /// The safety warning for `--keys-kept`, which is included in several errors and warnings.
-const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the body or an attribute, and not from the MessageId";
+pub(crate) const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the body or an attribute, and not from the MessageId";
 
 pub(crate) async fn run(
     common: &Common,
@@ -148,7 +148,7 @@ pub(crate) async fn run(
     };
     match common.json {
         true => print::json(&report)?,
-        false => print_text(&report, can_read_keys),
+        false => print_text(common, &report, can_read_keys),
     }
     if (yes || input.dry_run) && code != EXIT_INTERRUPTED {
         note_unknown_calls(common, &input).await;
@@ -200,8 +200,12 @@ fn keys_kept_conflict(common: &Common, input: &Redrive) -> Option<String> {
     if reads_redis_or_dynamodb(common) {
         None
     } else if common.function.is_some() {
+        let function = match common.is_function_from_stack {
+            true => "a stack that has an operate function",
+            false => "--function",
+        };
         Some(format!(
-            "--keys-kept cannot be used with --function, {reason}: remove --keys-kept"
+            "--keys-kept cannot be used with {function}, {reason}: remove --keys-kept"
         ))
     } else if has_database() {
         Some(format!(

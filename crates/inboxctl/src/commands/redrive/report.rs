@@ -1,5 +1,6 @@
 //! Prints the result of a redrive, and decides whether the command has failed.
 
+use crate::call::Common;
 use crate::print::{escape_for_terminal, format_time};
 use lambda_inbox_functions::redrive::{Cause, CauseKind, Redrive, Redriven};
 use std::cmp::Reverse;
@@ -40,8 +41,8 @@ pub(crate) fn has_failed(command: &Redrive, report: &Redriven) -> bool {
     skipped + report.unseen > command.skip.len() as u64
 }
 
-pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
-    print_causes(&report.causes, COUNTS_MAX);
+pub(super) fn print_text(common: &Common, report: &Redriven, can_read_keys: bool) {
+    print_causes(common, &report.causes, COUNTS_MAX);
     if report.causes.iter().any(|cause| !cause.groups.is_empty()) {
         println!("{OVERTAKEN}");
     }
@@ -95,8 +96,8 @@ pub(super) fn print_text(report: &Redriven, can_read_keys: bool) {
 }
 
 /// Prints each cause with up to `counts_max` of its scopes and groups.
-pub(crate) fn print_causes(causes: &[Cause], counts_max: usize) {
-    let print = |cause| print_cause(cause, counts_max);
+pub(crate) fn print_causes(common: &Common, causes: &[Cause], counts_max: usize) {
+    let print = |cause| print_cause(common, cause, counts_max);
     let (errors, others) =
         causes.split_at(causes.partition_point(|cause| cause.kind == CauseKind::Failed));
     let (common, rare) = errors.split_at(errors.len().min(ERRORS_MAX));
@@ -117,11 +118,11 @@ pub(crate) fn print_causes(causes: &[Cause], counts_max: usize) {
 }
 
 /// Prints one cause with up to `counts_max` of its scopes and groups.
-pub(crate) fn print_cause(cause: &Cause, counts_max: usize) {
-    let reason = &cause.reason;
+pub(crate) fn print_cause(common: &Common, cause: &Cause, counts_max: usize) {
+    let reason = common.with_function(&cause.reason);
     let title = match cause.kind == CauseKind::Failed {
         true => format!("{}: {reason}", cause.outcome.as_deref().unwrap_or("failed")),
-        false => reason.clone(),
+        false => reason,
     };
     println!("{:>6} {}", cause.count, escape_for_terminal(&title));
     if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
@@ -141,7 +142,7 @@ pub(crate) fn print_cause(cause: &Cause, counts_max: usize) {
     };
     match &cause.example_error {
         Some(error) if cause.kind == CauseKind::Failed && *error != cause.reason => {
-            print_detail(&format!("{example}: {error}"));
+            print_detail(&format!("{example}: {}", common.with_function(error)));
         }
         _ => print_detail(&example),
     }
