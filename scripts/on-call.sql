@@ -101,8 +101,8 @@ VALUES ('refunds', 'idle', 'idle', 'epoch', 'epoch', true) ON CONFLICT DO NOTHIN
 
 -- ## Which function did the work?
 -- Use this for duplicates that a release before 0.3 skipped under a shared name. Every key was at risk, except the MessageId of a
--- message that comes from no outbox. List the duplicates that one function skipped with `logs skipped FUNCTION`, setting `hours` to
--- cover the whole period. They are only logged at the INFO level.
+-- message that comes from no outbox. List the duplicates that one function skipped by searching its log for `skipped`, over the
+-- whole period. They are only logged at the INFO level.
 -- If this query returns the message ID in a key's log entry, the function did the work itself, so keep the key. Otherwise, either the
 -- other function processed it or the producer sent it twice, so check with the producer.
 --
@@ -138,6 +138,21 @@ SELECT lambda_inbox.note_caller('billing');
 UPDATE lambda_inbox.inbox_parked SET consumer = 'billing' WHERE consumer = 'payments' AND status <> 'failing';
 DELETE FROM lambda_inbox.inbox_parked WHERE consumer = 'payments' AND status = 'failing';
 DELETE FROM lambda_inbox.inbox_reader WHERE consumer = 'payments';
+
+-- ## Add a tenant to a call's ID
+-- Replace the consumer name shipping and the call name label.
+-- test: calls-add-tenant
+DO $$ BEGIN
+  CREATE TEMP VIEW calls AS SELECT * FROM lambda_inbox.inbox_call
+    WHERE consumer = 'shipping' AND name = 'label' AND (id NOT LIKE 'key:%#%' OR linked_id <> '');
+  ASSERT NOT EXISTS (SELECT FROM calls WHERE scope IS NULL), 'some records have no scope';
+  ASSERT EXISTS (SELECT FROM calls WHERE NOT starts_with(coalesce(linked_id, id), scope || '/')), 'the IDs already have their scope';
+  UPDATE calls SET id = CASE WHEN linked_id IS NULL THEN scope || '/' || id ELSE id END, linked_id = scope || '/' || linked_id;
+  DROP VIEW calls;
+  UPDATE lambda_inbox.inbox_call AS link SET linked_id = c.id FROM lambda_inbox.inbox_call AS c
+  WHERE (link.consumer, link.name, link.scope, c.consumer, c.name) = ('shipping', '', 'label', 'shipping', 'label')
+    AND c.id = c.scope || '/' || link.linked_id;
+END $$;
 
 -- ## Redirect unsent messages
 -- Both destinations must be of the same type: queue or topic, and standard or FIFO. The messages keep the IDs that were computed for

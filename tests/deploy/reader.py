@@ -10,25 +10,14 @@ sys.path.append(str(ROOT / "tests/manual"))
 from marked import marked
 from tutorial import Commands
 
-# MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
-# ignores AWS_ENDPOINT_URL.
+# PyPI has only version 1 of the AWS CLI, which lacks `logs tail`, so this sends the same request through `filter-log-events`.
+# For SQS, that version also ignores AWS_ENDPOINT_URL.
 AWS_FOR_THE_EMULATOR = r"""
 aws() {
-  local arguments=() terms=.
-  while (($#)); do
-    if [[ $1 == --filter-pattern ]]; then
-      terms=$(xargs -n 1 <<<"$2" | sed 's/^?//')
-      shift 2
-    else
-      arguments+=("$1")
-      shift
-    fi
-  done
-  if [[ $terms == . ]]; then
-    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}"
-  else
-    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}" | grep -F "$terms"
+  if [[ $1 == logs && $2 == tail && $4 == --since ]]; then
+    set -- logs filter-log-events --log-group-name "$3" "${@:6}" --query 'events[].[message]' --output text
   fi
+  command aws --endpoint-url "$AWS_ENDPOINT_URL" "$@"
 }
 """
 
@@ -55,13 +44,12 @@ class Reader:
 
 
 class Engineer:
-    """Has a shell that is set up as the page says, and nothing that tells where the database is."""
+    """Has a shell that knows the stack's name, and nothing that tells where the database is."""
 
     def __init__(self, project: Project):
         self.project, self.shell = project, Reader(project, {})
         self.shell.type(AWS_FOR_THE_EMULATOR)
-        self.run(marked("shell-outputs"), {"payments": project.name})
-        self.run(marked("shell-setup"))
+        self.run(marked("name-stack"), {"payments": project.name})
 
     def run(self, command: str, changes: dict[str, str] | None = None) -> str:
         """Types a command of the manual. Returns its standard output."""

@@ -41,21 +41,23 @@ class Operate(Case):
         engineer, consumer = self.engineer(project), self.outputs["ConsumerFunctionName"]
         project.database.query("ALTER TABLE payment ADD position bigserial")
         engineer.run(marked("pause"))
-        self.wait_for(consumer, "The pause", lambda: engineer.run(marked("mapping-state")) == "Disabled\n")
+        self.assertEqual(self.mapping()["State"], "Disabled")
         before = self.fifo_settings()
         keys = self.leave_a_backlog_as_an_outage_does()
         self.assertEqual(project.database.query("SELECT id FROM payment"), [(keys[0],)])
-        self.assertIn('Messages": "10"', engineer.run(marked("fifo-wait-for-dlq")))
         self.assertIn("mentions it", engineer.run(marked("explain"), {"order-7": keys[3]}))
 
-        for command in marked("fifo-prepare"), marked("fifo-add-policy"), marked("fifo-add-mapping"):
-            engineer.run(command)
+        engineer.run(marked("stack-variables"))
+        engineer.run(marked("fifo-prepare"))
+        self.assertEqual(sum(map(int, engineer.run(marked("fifo-wait-for-dlq")).split())), 10)
+        engineer.run(marked("fifo-add-policy"))
+        engineer.run(marked("fifo-add-mapping"))
         self.assert_lambda_could_read_the_dlq()
-        self.wait_for(consumer, "An empty DLQ", lambda: engineer.run(marked("fifo-wait-for-dlq")).count('"0"') == 2)
+        self.wait_for(consumer, "An empty DLQ", lambda: engineer.run(marked("fifo-wait-for-dlq")).split() == ["0", "0"])
         engineer.run(marked("fifo-delete-mapping"))
         self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run(marked("fifo-list-mappings")))
         engineer.run(marked("fifo-delete-policy"))
-        report = json.loads(project.run(f"'{project.inboxctl}' doctor --json {consumer}", check=False))
+        report = json.loads(engineer.run("inboxctl doctor --json || true"))
         (fix,) = (finding["fix"] for finding in report["findings"] if finding["code"] == "fifo-group-overtaken")
         engineer.run(fix)
         engineer.run(marked("resume"))
@@ -78,7 +80,7 @@ class Operate(Case):
 
         self.assertRegex(engineer.run(marked("fifo-causes")), r"(?s)1 failed: .*never_this_one.*groups: ann \(1\)")
         self.assertEqual(query("SELECT id FROM payment"), [])
-        self.assertRegex(engineer.run(marked("fifo-release"), {"$via": "$via --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
+        self.assertRegex(engineer.run(marked("fifo-release"), {"release": "release --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
         self.assertEqual((query("SELECT id FROM payment"), self.fifo_settings()["receives"]), ([("p-2",)], 1000))
 
     def leave_a_backlog_as_an_outage_does(self) -> list[str]:
@@ -135,24 +137,24 @@ class Operate(Case):
         self.a_payment_is_redriven(engineer, "p-4", earlier="p-3")
         self.the_outbox_is_sent(engineer)
         self.the_prunes_schedule_is_checked(engineer)
+        self.the_mapping_is_changed(engineer)
 
     def a_payment_is_redriven(self, engineer: Engineer, key: str, earlier: str):
         query, consumer = engineer.project.database.query, self.outputs["ConsumerFunctionName"]
         can_explain = "OperateFunctionName" in self.outputs
         message_id = self.fill_the_dlq(engineer.project, key, earlier)
 
-        redrive = marked("redrive-message-id") if can_explain else marked("redrive-other-key")
+        redrive = marked("redrive-preview") if can_explain else marked("redrive-other-key")
         preview = engineer.run(redrive)
         self.assertIn("2 would be redriven", preview)
         self.assertRegex(preview, f"(?s)1 failed: .*accounts_are_frozen.*example: {key}" if can_explain else "2 reason not looked up")
-        self.assertRegex(engineer.run(marked("search-log")), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
         if can_explain:
             explained = engineer.run(marked("explain"), {"order-7": key})
             self.assertIn("accounts_are_frozen", explained)
             self.assertIn(f"with the MessageId {message_id}", explained)
 
         engineer.run(marked("pause"))
-        self.wait_for(consumer, "The pause", lambda: engineer.run(marked("mapping-state")) == "Disabled\n")
+        self.assertEqual(self.mapping()["State"], "Disabled")
         query("ALTER TABLE payment DROP CONSTRAINT accounts_are_frozen")
         engineer.run(marked("resume"))
         self.assertIn(" 0 failed", engineer.run(marked("operate-inboxctl-verify"), {"verify": "verify --yes"}))
@@ -165,6 +167,10 @@ class Operate(Case):
         if can_explain:
             explained = engineer.run(marked("explain"), {"order-7": key})
             self.assertIn(f"was processed by {engineer.project.name}", explained)
+
+        # This comes last, because the commands above must need only the stack's name.
+        engineer.run(marked("stack-variables"))
+        self.assertRegex(engineer.run(marked("search-log")), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
 
     def fill_the_dlq(self, project: Project, key: str, earlier: str) -> str:
         """The DLQ gets a payment that the database rejects, and a copy of one that was processed. Returns the first one's MessageId."""
@@ -199,13 +205,27 @@ class Operate(Case):
         self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
 
     def the_prunes_schedule_is_checked(self, engineer: Engineer):
-        self.assertIn('"finished": true', engineer.run(marked("prune-invoke")))
+        self.assertIn("0 rows deleted", engineer.run(marked("prune-invoke"), {"prune": "prune --yes"}))
+        # MiniStack has no `?a ?b` in its filter patterns.
+        log = engineer.run(marked("prune-log"), {"payments": engineer.project.name, "?ERROR ?WARN": "prune.finished"})
+        self.assertIn(self.outputs["PruneFunctionName"], log)
         # The function may also have a rule for the relay.
         (rule,) = re.findall(r"(\S+)\trate\(1 hour\)\tENABLED", engineer.run(marked("prune-describe-rule")))
         aws("events").disable_rule(Name=rule)
         self.assertIn("rate(1 hour)\tDISABLED", engineer.run(marked("prune-describe-rule")))
         engineer.run(marked("prune-enable-rule"), {"RULE": rule})
         self.assertIn("rate(1 hour)\tENABLED", engineer.run(marked("prune-describe-rule")))
+
+    def the_mapping_is_changed(self, engineer: Engineer):
+        (mapping,) = json.loads(engineer.run(marked("list-mappings")))["EventSourceMappings"]
+        engineer.run(marked("set-batch-size"), {"UUID": mapping["UUID"]})
+        engineer.run(marked("set-concurrency"), {"UUID": mapping["UUID"]})
+        changed = self.mapping()
+        self.assertEqual((changed["BatchSize"], changed["ScalingConfig"]), (1, {"MaximumConcurrency": 20}))
+
+    def mapping(self) -> dict:
+        (mapping,) = aws("lambda").list_event_source_mappings(EventSourceArn=self.arn("QueueUrl"))["EventSourceMappings"]
+        return mapping
 
     def generate(self, language: str, source: str = "sqs") -> Project:
         project = Project(language, "git", self.addCleanup)
@@ -232,7 +252,7 @@ class Operate(Case):
     def engineer(self, project: Project) -> Engineer:
         engineer = Engineer(project)
         environment = engineer.shell.type("env")
-        self.assertNotRegex(environment, r"(?m)^(DATABASE_URL|LAMBDA_INBOX_|PG)")
+        self.assertNotRegex(environment, r"(?m)^(DATABASE_URL|LAMBDA_INBOX_(?!STACK=)|PG)")
         self.assertNotRegex(environment, rf"[:=]{project.database.port}\b")
         return engineer
 

@@ -194,7 +194,7 @@ class Init(unittest.TestCase):
     def test_each_variable_of_the_runbooks_is_an_output_with_each_language_and_tool(self):
         pages = [ROOT / "docs/guide/operating.md", *ROOT.glob("docs/guide/repairs.md"), *ROOT.glob("docs/runbooks/*.md")]
         used = set(re.findall(r"\$\{?((?:[A-Z][a-z]+){2,})\b", "".join(page.read_text() for page in pages)))
-        self.assertIn("OperateFunctionName", used)
+        self.assertIn("ConsumerFunctionName", used)
         declarations = {
             "sam": ("template.yaml", r"(?m)^  (\w+):\n(?:    .*\n)*?    Value:"),
             "cdk": ("app.ts", r"CfnOutput\(stack, '(\w+)'"),

@@ -50,13 +50,12 @@ impl World {
     }
 
     /// Runs a block of the runbook's section about an outage, as it is printed.
-    fn run_outage_block(&self, folder: &Path, script: &str, via: &str) {
-        let script = format!("inboxctl() {{ \"$PROGRAM\" \"$@\"; }}\n{script}");
+    fn run_outage_block(&self, folder: &Path, script: &str, options: &str) {
+        let script = format!("inboxctl() {{ \"$PROGRAM\" \"$@\" {options}; }}\n{script}");
         let output = Command::new("bash")
             .args(["-ec", &script])
             .env("PROGRAM", env!("CARGO_BIN_EXE_inboxctl"))
             .env("DATABASE_URL", self.database.url())
-            .envs([("ConsumerName", "payments"), ("via", via)])
             .current_dir(folder)
             .output()
             .unwrap();
@@ -303,7 +302,7 @@ async fn a_word_that_is_not_an_attempt_changes_nothing() {
 #[tokio::test]
 async fn the_runbook_accepts_lists_with_crlf_a_byte_order_mark_and_blank_lines() {
     for start in ["\u{feff}", "\u{feff}\r\n", "\n"] {
-        for (script, via, file, result, decision) in [
+        for (script, options, file, result, decision) in [
             (
                 marked("outage-resolve"),
                 "--yes",
@@ -327,7 +326,7 @@ async fn the_runbook_accepts_lists_with_crlf_a_byte_order_mark_and_blank_lines()
             let folder = tempfile::tempdir().unwrap();
             let list = format!("{start}{ENDED}{result}\r\n\r\n \t\n\n{RUNNING}{result}\r\n\r\n");
             std::fs::write(folder.path().join(file), list).unwrap();
-            world.run_outage_block(folder.path(), &script, via);
+            world.run_outage_block(folder.path(), &script, options);
             assert_eq!(world.line("calls --json").json()["calls"], json!([]));
             assert_eq!(world.redeliver_order().await, decision);
         }
