@@ -144,8 +144,7 @@ class Operate(Case):
         can_explain = "OperateFunctionName" in self.outputs
         message_id = self.fill_the_dlq(engineer.project, key, earlier)
 
-        redrive = marked("redrive-preview") if can_explain else marked("redrive-other-key")
-        preview = engineer.run(redrive)
+        preview = engineer.run(marked("redrive-preview"))
         self.assertIn("2 would be redriven", preview)
         self.assertRegex(preview, f"(?s)1 failed: .*accounts_are_frozen.*example: {key}" if can_explain else "2 reason not looked up")
         if can_explain:
@@ -160,7 +159,7 @@ class Operate(Case):
         self.assertIn(" 0 failed", engineer.run(marked("operate-inboxctl-verify"), {"verify": "verify --yes"}))
 
         self.assertEqual(query("SELECT FROM payment WHERE id = %s", key), [])
-        engineer.run(redrive, {"--dry-run": "--yes"})
+        engineer.run(marked("redrive") if can_explain else marked("redrive-other-key"), {"redrive": "redrive --yes"})
         self.wait_for(consumer, "The processing of the redriven messages", lambda: is_empty(self.arn("QueueUrl")))
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
         self.assertEqual(query("SELECT id FROM payment WHERE id IN (%s, %s) ORDER BY id", earlier, key), [(earlier,), (key,)])
@@ -201,6 +200,7 @@ class Operate(Case):
         self.assertIn("Outbox: 1 to send", engineer.run(marked("outbox-status")))
         receipts = aws("sqs").create_queue(QueueName=name)["QueueUrl"]
         engineer.run(marked("outbox-retry"))
+        self.invoke(prune, {"relay": {}})
         self.assertNotIn("Outbox", engineer.run(marked("outbox-status")))
         self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
 
