@@ -54,6 +54,9 @@ class Operate(Case):
         engineer.run(marked("fifo-add-mapping"))
         self.assert_lambda_could_read_the_dlq()
         self.wait_for(consumer, "An empty DLQ", lambda: engineer.run(marked("fifo-wait-for-dlq")).split() == ["0", "0"])
+        # Before a message is deleted from the DLQ, the runbook stops the temporary mapping in this way.
+        engineer.run(marked("pause"))
+        self.assertEqual(self.mapping("DeadLetterQueueUrl")["State"], "Disabled")
         engineer.run(marked("fifo-delete-mapping"))
         self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run(marked("fifo-list-mappings")))
         engineer.run(marked("fifo-delete-policy"))
@@ -114,8 +117,7 @@ class Operate(Case):
         (allowed,) = (it["Action"] for it in settings["statements"] if (it["Effect"], it["Resource"]) == ("Allow", dlq))
         self.assertLessEqual({"sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:GetQueueAttributes"}, set(allowed))
         self.assertGreaterEqual(settings["dlq_timeout"], 6 * settings["function_timeout"])
-        (mapping,) = aws("lambda").list_event_source_mappings(EventSourceArn=dlq)["EventSourceMappings"]
-        self.assertEqual(mapping["FunctionResponseTypes"], ["ReportBatchItemFailures"])
+        self.assertEqual(self.mapping("DeadLetterQueueUrl")["FunctionResponseTypes"], ["ReportBatchItemFailures"])
 
     def fifo_settings(self) -> dict:
         """The settings that the FIFO runbook relies on or changes."""
@@ -223,8 +225,8 @@ class Operate(Case):
         changed = self.mapping()
         self.assertEqual((changed["BatchSize"], changed["ScalingConfig"]), (1, {"MaximumConcurrency": 20}))
 
-    def mapping(self) -> dict:
-        (mapping,) = aws("lambda").list_event_source_mappings(EventSourceArn=self.arn("QueueUrl"))["EventSourceMappings"]
+    def mapping(self, queue: str = "QueueUrl") -> dict:
+        (mapping,) = aws("lambda").list_event_source_mappings(EventSourceArn=self.arn(queue))["EventSourceMappings"]
         return mapping
 
     def generate(self, language: str, source: str = "sqs") -> Project:
