@@ -492,28 +492,30 @@ Resources:
   # Each counter has its own alarm, because a metric does not exist until it is first written, and a sum that includes it has no value.
   #
   # On a FIFO queue, a blocked group fires this alarm at its third failure, without relying on SQS's age metric. With backoff, the
-  # retry delays are 6 minutes, up to 24 minutes, and then up to an hour. 40 periods always hold three such failures, even if each attempt
-  # takes five minutes, so the alarm doesn't clear while the group is blocked. That also applies without ReachesSqs, as in our other
-  # deployments, which cannot tell whether the function uses backoff.
+  # retry delays grow to an hour, so the alarm evaluates at least 40 periods, which hold three such failures even if each attempt takes
+  # five minutes. Without backoff the window stays short, because in a long one, unrelated failures add up and hide a blocked group.
   FailuresAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Messages are failing repeatedly. The consumer's log shows each message and the reason. On a FIFO queue or with a long function
-        timeout, this alarm stays in the ALARM state for hours after the last failure, and does not fire again for new failures during
-        that time. See "Messages keep failing" in docs/guide/operating.md. On a FIFO queue, start with "A FIFO group is blocked" on that
-        page.
+        Messages are failing repeatedly. The consumer's log shows each message and the reason. With a long function timeout, or with
+        backoff on a FIFO queue, this alarm stays in the ALARM state for hours after the last failure, and does not fire again for new
+        failures during that time. See "Messages keep failing" in docs/guide/operating.md. On a FIFO queue, start with "A FIFO group is
+        blocked" on that page.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.failed
       Dimensions: &Consumer [{ Name: function_name, Value: !Ref ConsumerFunction }]
       Statistic: Sum
       Period: 300
       EvaluationPeriods: !If
-        - ReadsFifo
-        - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
+        - CallsSqs
         - !If
-          - CallsSqs
+          - ReadsFifo
+          - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
           - !FindInMap [ByTimeout, !Ref FunctionTimeout, PeriodsWithBackoff]
+        - &Periods !If
+          - ReadsFifo
+          - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Periods]
           - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
       DatapointsToAlarm: !If [ReadsFifo, 3, !If [CallsSqs, 2, 3]]
       Threshold: 0
@@ -659,10 +661,7 @@ Resources:
       Dimensions: [{ Name: FunctionName, Value: !Ref ConsumerFunction }]
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: !If
-        - ReadsFifo
-        - !FindInMap [FifoByTimeout, !Ref FunctionTimeout, Periods]
-        - !FindInMap [ByTimeout, !Ref FunctionTimeout, Periods]
+      EvaluationPeriods: *Periods
       DatapointsToAlarm: 2
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold

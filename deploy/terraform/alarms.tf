@@ -12,6 +12,9 @@ locals {
     deadLetters = one(var.dead_letter_queue[*].name)
     mapping     = aws_lambda_event_source_mapping.consumer.uuid
   }
+  # With backoff, a blocked FIFO group fails once in each retry delay, and the alarm must not clear in between. 400 seconds allow for the
+  # attempt, as in the doctor and the CDK construct.
+  backoff_interval = try(var.function.environment[0].variables["LAMBDA_INBOX_RETRY_PAUSE_MAX_S"] + 400, 0)
 }
 
 resource "aws_cloudwatch_metric_alarm" "inbox" {
@@ -33,7 +36,7 @@ resource "aws_cloudwatch_metric_alarm" "inbox" {
   # A message that fails alone fails once in each visibility timeout. With such short periods, CloudWatch looks back one day at most.
   evaluation_periods = max(
     each.value.evaluationPeriods,
-    local.is_fifo ? lookup(each.value, "fifoEvaluationPeriods", 0) : 0,
     each.value.coversThreeReceives ? ceil(min(3 * local.visibility, 86400) / each.value.period) : 0,
+    each.key == "Failures" && local.is_fifo ? ceil(min(3 * local.backoff_interval, 86400) / each.value.period) : 0,
   )
 }

@@ -27,10 +27,17 @@ variable "name" {
 variable "function" {
   description = <<-TEXT
     Your aws_lambda_function resource or data source. The module adds a policy to its role. If the event source uses a customer
-    managed KMS key, grant the role kms:Decrypt yourself. To use retry backoff, also grant it sqs:ChangeMessageVisibility.
+    managed KMS key, grant the role kms:Decrypt yourself. To use retry backoff, also grant it sqs:ChangeMessageVisibility. On a
+    FIFO queue, the alarm for failures covers the delay in the function's LAMBDA_INBOX_RETRY_PAUSE_MAX_S.
   TEXT
-  type        = object({ arn = string, function_name = string, role = string, timeout = number })
-  nullable    = false
+  type = object({
+    arn           = string
+    function_name = string
+    role          = string
+    timeout       = number
+    environment   = optional(list(object({ variables = map(string) })))
+  })
+  nullable = false
 }
 
 # The event source: set exactly one of queue, stream and table. Their retention periods have no defaults, because a wrong default

@@ -66,16 +66,16 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Messages are failing repeatedly. The consumer's log shows each message and the reason. On a FIFO queue or with a
-        long function timeout, this alarm stays in the ALARM state for hours after the last failure, and does not fire
-        again for new failures during that time. See "Messages keep failing" in lambda-inbox's docs/guide/operating.md.
-        On a FIFO queue, start with "A FIFO group is blocked" on that page.
+        Messages are failing repeatedly. The consumer's log shows each message and the reason. With a long function
+        timeout, or with backoff on a FIFO queue, this alarm stays in the ALARM state for hours after the last failure,
+        and does not fire again for new failures during that time. See "Messages keep failing" in lambda-inbox's
+        docs/guide/operating.md. On a FIFO queue, start with "A FIFO group is blocked" on that page.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.failed
       Dimensions: [{ Name: function_name, Value: !Ref Consumer }]
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: 40 # The periods must cover three visibility timeouts. A FIFO queue needs at least 40.
+      EvaluationPeriods: 4 # The periods must cover three visibility timeouts.
       DatapointsToAlarm: 3
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0

@@ -77,12 +77,11 @@ def of_alarms(found, mapping, source, has_outbox, store):
         alarm["Dimension"] = dimension["Name"]
         alarm["DatapointsToAlarm"] = alarm.get("DatapointsToAlarm") or alarm["EvaluationPeriods"]
         three_receives = math.ceil(3 * default("visibilityTimeout", source) / entry["period"]) if entry["coversThreeReceives"] else 0
-        on_fifo = entry.get("fifoEvaluationPeriods", 0) if source == "fifo" else 0
         same = ("namespace", "dimension", "statistic", "period", "datapointsToAlarm", "threshold", "treatMissingData")
         properties = {name[0].upper() + name[1:]: entry[name] for name in same} | {
             "AlarmDescription": entry["description"],
             "ComparisonOperator": entry["comparison"],
-            "EvaluationPeriods": max(entry["evaluationPeriods"], three_receives, on_fifo),
+            "EvaluationPeriods": max(entry["evaluationPeriods"], three_receives),
             "OKActions": alarm.get("AlarmActions") if entry["tellsOk"] else None,
         }
         yield from unequal(entry["name"], alarm, properties)

@@ -9,6 +9,8 @@ from blocked_group import assert_detects_a_blocked_group
 from expanded import CONSUMER, ROOT, outputs, resources, source
 from support import DATABASE_OUTPUTS, QUEUE, of_type, on_every_stack
 
+BACKOFF_BY_REACHES_SQS = {"false": None, "true": 3600}
+
 
 def rings(alarm: dict, failures: list[int]) -> bool:
     """Whether failures at these seconds ring the alarm, whenever its periods begin."""
@@ -43,16 +45,17 @@ class Alarms(unittest.TestCase):
 
     def test_a_blocked_fifo_group_fires_an_alarm_until_it_continues_with_every_timeout(self):
         timeouts = source()["Parameters"]["FunctionTimeout"]["AllowedValues"]
-        for timeout in timeouts:
-            found = resources(DATABASE_OUTPUTS | {"FunctionTimeout": timeout, "ReachesSqs": "true", "SourceQueue": "fifo"})
+        for timeout, (reaches_sqs, backoff_max) in itertools.product(timeouts, BACKOFF_BY_REACHES_SQS.items()):
+            found = resources(DATABASE_OUTPUTS | {"FunctionTimeout": timeout, "ReachesSqs": reaches_sqs, "SourceQueue": "fifo"})
             visibility = found["FifoQueue"]["Properties"]["VisibilityTimeout"]
             # With a longer timeout, slow attempts can let the alarm clear between two failures.
             duration = int(timeout) if int(timeout) <= 300 else 60
-            assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility, duration)
+            assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility, duration, backoff_max)
 
     def test_an_existing_fifo_queue_is_watched_for_a_blocked_group(self):
-        found = resources(DATABASE_OUTPUTS | {"SourceQueue": f"{QUEUE}.fifo"})
-        assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility=360)
+        for reaches_sqs, backoff_max in BACKOFF_BY_REACHES_SQS.items():
+            found = resources(DATABASE_OUTPUTS | {"SourceQueue": f"{QUEUE}.fifo", "ReachesSqs": reaches_sqs})
+            assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility=360, backoff_max=backoff_max)
 
     def test_the_alarms_of_another_accounts_queue_are_named_as_missing(self):
         foreign = QUEUE.replace("111122223333", "444455556666")

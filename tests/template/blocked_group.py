@@ -49,17 +49,22 @@ def states(alarm: dict, failures: list[int], end: int) -> list[bool]:
     return [breaching_periods(now) >= alarm["DatapointsToAlarm"] for now in range(0, end, 60)]
 
 
-def assert_detects_a_blocked_group(test: unittest.TestCase, alarm: dict, visibility: int, duration: int = 1):
+def assert_detects_a_blocked_group(
+    test: unittest.TestCase, alarm: dict, visibility: int, duration: int = 1, backoff_max: int | None = None
+):
     test.assertEqual((alarm["Statistic"], alarm["Threshold"], alarm["TreatMissingData"]), ("Sum", 0, "notBreaching"))
     # CloudWatch's limit for periods of less than an hour.
     test.assertLessEqual(alarm["Period"] * alarm["EvaluationPeriods"], DAY)
     # After an outage, a message's first failure may already be followed by the longest delay.
-    for backoff_max, jitter, first_receive in [(None, 0, 1), *itertools.product([3600], [0, 1], [1, 5])]:
+    for jitter, first_receive in itertools.product([0, 1], [1, 5]) if backoff_max else [(0, 1)]:
         with test.subTest(visibility=visibility, backoff_max=backoff_max, jitter=jitter, first_receive=first_receive):
             failures = failure_times(visibility, backoff_max, jitter, duration, first_receive)
             from_third_failure = states(alarm, failures, failures[-1])[failures[2] // 60 + 1 :]
             test.assertEqual(set(from_third_failure), {True})
             test.assertNotIn(True, states(alarm, failures[:2], DAY), "a message succeeds at its third attempt")
     test.assertNotIn(True, states(alarm, list(range(100, 400)), DAY), "many messages fail for five minutes")
+    if not backoff_max:
+        unrelated = list(range(0, DAY, max(3600, 2 * visibility)))
+        test.assertNotIn(True, states(alarm, unrelated, DAY), "unrelated messages fail once each, all day")
     test.assertIn('"A FIFO group is blocked"', alarm["AlarmDescription"])
     test.assertIn("# A FIFO group is blocked\n", (ROOT / "docs/guide/operating.md").read_text())

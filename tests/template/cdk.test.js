@@ -652,15 +652,16 @@ test('a FIFO queue gets batches of one, and the alarms need a topic or an explic
   assert.throws(() => synthesise(consume(newStack(), { alarmTopic: undefined })), /Set the prop alarmTopic.*accept: \['no-alarm-topic'\]/);
 });
 
-test('on a FIFO queue, only the alarm for failures looks further back, with or without the variable for backoff', () => {
+test('on a FIFO queue, only backoff makes the alarm for failures look further back', () => {
   const stack = newStack();
-  const inboxes = [[360, {}], [360, { LAMBDA_INBOX_RETRY_PAUSE_MAX_S: '3600' }], [6000, {}]].map(([timeout, environment]) =>
+  const backoff = (delayMax) => ({ LAMBDA_INBOX_RETRY_PAUSE_MAX_S: delayMax });
+  const inboxes = [[360, {}], [360, backoff('3600')], [360, backoff('7200')], [6000, backoff('3600')]].map(([timeout, environment]) =>
     consume(stack, { function: newFunction(stack, { environment }), queue: newQueue(stack, { fifo: true, visibilityTimeout: seconds(timeout) }) }),
   );
   const { of } = synthesise(inboxes[0]);
   const windows = (name) => inboxes.map(({ alarms }) => of(alarms[name]).Properties).map((it) => `${it.DatapointsToAlarm} of ${it.EvaluationPeriods}`);
-  assert.deepEqual(windows('Failures'), ['3 of 40', '3 of 40', '3 of 60']);
-  assert.deepEqual(windows('ConsumerErrors'), ['2 of 4', '2 of 4', '2 of 60']);
+  assert.deepEqual(windows('Failures'), ['3 of 4', '3 of 40', '3 of 76', '3 of 60']);
+  assert.deepEqual(windows('ConsumerErrors'), ['2 of 4', '2 of 4', '2 of 4', '2 of 60']);
 });
 
 test('the prop sqlFromEvent lets the migrate function run the script of an event', () => {

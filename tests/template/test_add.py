@@ -25,20 +25,14 @@ class Add(unittest.TestCase):
         linted = subprocess.run([ROOT / "scripts/tool", "cfn-lint", *files], capture_output=True, text=True, check=False)
         self.assertEqual(linted.returncode, 0, linted.stdout + linted.stderr)
 
-    def test_only_a_fifo_queue_gets_the_longer_alarm_for_a_blocked_group(self):
-        def alarms(*options: str) -> dict:
-            folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-            command = ["node", ROOT / "packages/node/cli/main.js", "add", "orders", "--timeout", "30", "--from", ROOT, *options]
-            periods = dict(re.findall(r"(\w+Periods): (\d+)", subprocess.check_output(command, cwd=folder, text=True)))
-            names = dict.fromkeys(["TopicArn", "ConsumerName", "Queue", "DeadLetters", "Consumer", "Prune"], "none")
-            found = resources(names | periods, str(folder / "inbox/alarms.yaml"))
-            properties = {name: found[f"{name}Alarm"]["Properties"] for name in ("Failures", "ConsumerErrors")}
-            return {name: it | {"EvaluationPeriods": int(it["EvaluationPeriods"])} for name, it in properties.items()}
-
-        fifo = alarms("--fifo")
-        assert_detects_a_blocked_group(self, fifo["Failures"], visibility=360, duration=30)
-        self.assertEqual(fifo["ConsumerErrors"]["EvaluationPeriods"], 4)
-        self.assertEqual(alarms()["Failures"]["EvaluationPeriods"], 3)
+    def test_a_blocked_fifo_group_fires_an_alarm(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        command = ["node", ROOT / "packages/node/cli/main.js", "add", "orders", "--timeout", "30", "--from", ROOT, "--fifo"]
+        periods = dict(re.findall(r"(EvaluationPeriods): (\d+)", subprocess.check_output(command, cwd=folder, text=True)))
+        names = dict.fromkeys(["TopicArn", "ConsumerName", "Queue", "DeadLetters", "Consumer", "Prune"], "none")
+        alarm = resources(names | periods, str(folder / "inbox/alarms.yaml"))["FailuresAlarm"]["Properties"]
+        alarm["EvaluationPeriods"] = int(alarm["EvaluationPeriods"])
+        assert_detects_a_blocked_group(self, alarm, visibility=360, duration=30)
 
 
 if __name__ == "__main__":

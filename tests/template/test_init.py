@@ -62,7 +62,7 @@ class Init(unittest.TestCase):
             with self.subTest(source):
                 self.assertEqual(differences(deployed(folder), source), [])
 
-    def test_a_blocked_fifo_group_fires_an_alarm_even_with_backoff(self):
+    def test_a_blocked_fifo_group_fires_an_alarm(self):
         found = deployed(self.projects["fifo"])
         visibility = found["Queue"]["Properties"]["VisibilityTimeout"]
         assert_detects_a_blocked_group(self, found["FailuresAlarm"]["Properties"], visibility, duration=30)

@@ -372,9 +372,8 @@ class TheList(unittest.TestCase):
         for kind, source_queue in ("sqs", "standard"), ("fifo", "fifo"):
             usual = DATABASE_OUTPUTS | {"SourceQueue": source_queue, "AlarmTopicArn": OUTGOING[1]}
             found = resources(usual | {"ReachesSqs": "true", "PublishTo": OUTGOING[0]})
-            # ReachesSqs also enables backoff, for which a standard queue's alarm evaluates more periods.
-            if kind == "sqs":
-                found["FailuresAlarm"] = resources(usual)["FailuresAlarm"]
+            # ReachesSqs also enables backoff, for which this alarm evaluates more periods.
+            found["FailuresAlarm"] = resources(usual)["FailuresAlarm"]
             # In every other deployment, the prune function sends the outbox.
             (relay,) = found["OutboxAlarm"]["Properties"]["Dimensions"]
             self.assertEqual(relay["Value"], "OperateFunction")

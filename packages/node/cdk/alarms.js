@@ -5,13 +5,16 @@
 const { Lazy, Stack, Token, TokenComparison } = require('aws-cdk-lib');
 const { CfnAlarm } = require('aws-cdk-lib/aws-cloudwatch');
 const { alarms, defaults } = require('./alarms-and-rights.json');
-const { numberOf, unqualified, variablesOf } = require('./resource');
+const { known, numberOf, unqualified, variablesOf } = require('./resource');
 const { DAY, visibilityTimeout } = require('./source');
 const { openToAlarms } = require('./topic');
 
 /** @import { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda' */
 /** @import { Construct } from 'constructs' */
 /** @import { Props, Source } from './source.js' */
+
+// The allowance for the attempt between two retry delays. The doctor and the Terraform module use the same one.
+const ATTEMPT_SECONDS = 400;
 
 /**
  * Only an inbox on Postgres has a prune.
@@ -59,16 +62,20 @@ function addAlarms(scope, props, source, { prune, mapping }) {
 
 /**
  * A message that fails alone fails once in each visibility timeout, so some alarms look back on three of those. CloudWatch looks back
- * a day at most. On a FIFO queue, the list's periods already allow for backoff.
+ * a day at most.
  * @type {(alarm: (typeof alarms)[number], source: Source, consumer: IFunction) => { periods: number, datapoints: number }}
  */
-function windowOf(alarm, { kind, queue }, consumer) {
-  const { name, coversThreeReceives, evaluationPeriods, fifoEvaluationPeriods = 0, datapointsToAlarm, period } = alarm;
+function windowOf({ name, coversThreeReceives, evaluationPeriods, datapointsToAlarm, period }, { kind, queue }, consumer) {
   if (!coversThreeReceives) return { periods: evaluationPeriods, datapoints: datapointsToAlarm };
   const hidden = visibilityTimeout(queue) ?? 6 * (numberOf(consumer, 'Timeout', 3) ?? defaults.timeout);
   const periods = Math.max(evaluationPeriods, Math.ceil(Math.min(3 * hidden, DAY) / period));
-  if (kind === 'fifo') return { periods: Math.max(periods, fifoEvaluationPeriods), datapoints: datapointsToAlarm };
-  if (name !== 'Failures' || !variablesOf(consumer).LAMBDA_INBOX_RETRY_PAUSE_MAX_S) return { periods, datapoints: datapointsToAlarm };
+  const delayMax = variablesOf(consumer).LAMBDA_INBOX_RETRY_PAUSE_MAX_S;
+  if (name !== 'Failures' || !delayMax) return { periods, datapoints: datapointsToAlarm };
+  if (kind === 'fifo') {
+    // A blocked group fails once in each retry delay, and the alarm must not clear in between. Assume an hour for an unresolved token.
+    const betweenFailures = (known(delayMax) ?? 3600) + ATTEMPT_SECONDS;
+    return { periods: Math.max(periods, Math.ceil(Math.min(3 * betweenFailures, DAY) / period)), datapoints: datapointsToAlarm };
+  }
   // Each pause is longer than the one before. As in template.yaml, two failures in half an hour are then enough.
   return { periods: Math.max(periods, 1800 / period), datapoints: 2 };
 }

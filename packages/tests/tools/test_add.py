@@ -39,8 +39,8 @@ class AddCase(Case):
 
     def use_alarms_without_periods(self, folder):
         alarms = folder / "inbox/alarms.yaml"
-        text = re.sub(r"(?m)^  (EvaluationPeriods|FifoPeriods|Alias):\n(    .*\n)+|^  IsFifo: .*\n", "", alarms.read_text())
-        alarms.write_text(re.sub(r"!If \[IsFifo, .*?\]|!Ref EvaluationPeriods", "3", text))
+        text = re.sub(r"(?m)^  (EvaluationPeriods|Alias):\n(    .*\n)+", "", alarms.read_text())
+        alarms.write_text(text.replace("!Ref EvaluationPeriods", "3"))
 
 
 class Packages(AddCase):
@@ -63,8 +63,7 @@ class Packages(AddCase):
 
             def numbers(resources):
                 queue, alarms = (resources[name]["Properties"] for name in ("OrdersQueue", "LambdaInboxAlarms"))
-                periods = alarms["Parameters"]["EvaluationPeriods"], alarms["Parameters"].get("FifoPeriods")
-                return queue["VisibilityTimeout"], queue["RedrivePolicy"]["maxReceiveCount"], *periods
+                return queue["VisibilityTimeout"], queue["RedrivePolicy"]["maxReceiveCount"], alarms["Parameters"]["EvaluationPeriods"]
 
             read = add_printed_lines(other / "template.yaml", self.add("inboxctl", other))
             self.assertEqual(numbers(blind["Resources"]), numbers(read["Resources"]))
@@ -110,11 +109,9 @@ class Packages(AddCase):
     def test_alarms_get_no_parameter_that_their_file_lacks(self):
         for program in RUNTIMES:
             self.add(program, folder := self.folder())
-            self.assertRegex(self.add(program, folder, "--fifo"), r"EvaluationPeriods: 54\s+FifoPeriods: 54")
+            self.assertIn("EvaluationPeriods: 54", self.add(program, folder))
             self.use_alarms_without_periods(folder)
-            printed = self.add(program, folder, "--fifo", "--timeout", "30")
-            self.assertNotIn("Periods:", printed)
-            self.assertIn("FailuresAlarm to at least 40", printed)
+            self.assertNotIn("EvaluationPeriods:", self.add(program, folder))
 
 
 class Files(AddCase):

@@ -135,15 +135,14 @@ Resources:
         self.assertEqual(resources["ParcelsDeadLetters"]["Properties"], {"FifoQueue": True, "MessageRetentionPeriod": 1209600})
         self.assertNotIn("LAMBDA_INBOX_DB_HOST", variables(resources))
         self.assertRegex(printed, r"(?s)Shipping keeps its DATABASE_URL.*Timeout is short")
-        self.assertEqual(parameters(resources, "LambdaInboxAlarms")["FifoPeriods"], 40)
+        self.assertEqual(parameters(resources, "LambdaInboxAlarms")["EvaluationPeriods"], 4)
 
-    def test_a_fifo_queue_gets_a_note_if_the_alarms_file_lacks_its_parameter(self):
+    def test_only_a_fifo_queue_with_backoff_gets_alarms_that_cover_its_delays(self):
         fifo = "Resources: { Parcels: { Properties: { FifoQueue: true } }, Lost: { Properties: { FifoQueue: true } } }"
-        self.add("inboxctl", folder := self.project(shop(fifo)))
-        self.use_alarms_without_periods(folder)
-        printed = self.add("inboxctl", folder)
-        self.assertIn("FailuresAlarm to at least 40", " ".join(printed.split()))
-        self.assertNotIn("FifoPeriods", printed)
+        backoff = "Resources: { Shipping: { Properties: { Environment: { Variables: { LAMBDA_INBOX_RETRY_PAUSE_MAX_S: 3600 } } } } }"
+        _, resources = self.adopt(shop(fifo, backoff))
+        self.assertEqual(parameters(resources, "LambdaInboxAlarms")["EvaluationPeriods"], 40)
+        self.assertNotIn("EvaluationPeriods: 40", self.add("inboxctl", self.project(shop(backoff))))
 
     def test_a_fifo_queue_that_prefers_progress_keeps_few_receives(self):
         fifo = "Resources: { Parcels: { Properties: { FifoQueue: true } }, Lost: { Properties: { FifoQueue: true } } }"

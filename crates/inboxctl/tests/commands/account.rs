@@ -17,7 +17,7 @@ fn error(status: u16, code: &str) -> ResponseTemplate {
     ResponseTemplate::new(status).set_body_json(json!({ "__type": code, "message": "no" }))
 }
 
-/// Encodes strings, arrays and objects of fewer than 256 items.
+/// Encodes 16-bit numbers, and strings, arrays and objects of fewer than 256 items.
 fn cbor(value: &Value) -> Vec<u8> {
     let head = |kind: u8, length: usize| vec![(kind << 5) | 0x18, length.try_into().unwrap()];
     if let Some(items) = value.as_array() {
@@ -28,6 +28,9 @@ fn cbor(value: &Value) -> Vec<u8> {
             .iter()
             .flat_map(|(key, value)| [cbor(&json!(key)), cbor(value)].concat());
         return [head(5, entries.len()), pairs.collect()].concat();
+    }
+    if let Some(number) = value.as_u64() {
+        return [&[0x19][..], &u16::try_from(number).unwrap().to_be_bytes()].concat();
     }
     let text = value.as_str().unwrap();
     [head(3, text.len()), text.into()].concat()
@@ -106,6 +109,30 @@ async fn hidden_variables_are_not_checked() {
     );
     let text = with_aws(&aws, None, "doctor ship").good();
     assert!(text.contains("1 item could not be checked."), "{text}");
+}
+
+#[tokio::test]
+async fn a_deployed_alarm_must_cover_the_backoff_on_a_fifo_queue() {
+    let variables = json!({"LAMBDA_INBOX_RETRY_PAUSE_MAX_S": "3600"});
+    let function =
+        json!({"FunctionName": "ship", "Timeout": 10, "Environment": {"Variables": variables}});
+    let mappings = json!({"EventSourceMappings": [{"UUID": "1", "State": "Enabled", "EventSourceArn": format!("{QUEUE}.fifo"),
+        "FunctionArn": "arn:aws:lambda:eu-west-1:111122223333:function:ship"}]});
+    for (periods, is_reported) in [(4, true), (40, false)] {
+        let alarm = json!({"AlarmName": "failures", "Namespace": "lambda-inbox", "MetricName": "lambda_inbox.inbox.failed",
+            "Dimensions": [{"Name": "function_name", "Value": "ship"}], "Period": 300, "EvaluationPeriods": periods, "DatapointsToAlarm": 3});
+        let alarms = ResponseTemplate::new(200)
+            .insert_header("smithy-protocol", "rpc-v2-cbor")
+            .set_body_bytes(cbor(&json!({ "MetricAlarms": [alarm] })));
+        let aws = account(&[]).await;
+        answer(&aws, path_regex("DescribeAlarms"), 9, alarms).await;
+        answer(&aws, path_regex("configuration$"), 9, good(&function)).await;
+        answer(&aws, path_regex("source-mappings"), 9, good(&mappings)).await;
+        // The mapping lacks ReportBatchItemFailures, which is an error.
+        let report = with_aws(&aws, None, DOCTOR).failed_text(1);
+        let has_fix = report.contains("set EvaluationPeriods to 40 and DatapointsToAlarm to 3");
+        assert_eq!(has_fix, is_reported, "{report}");
+    }
 }
 
 #[tokio::test]

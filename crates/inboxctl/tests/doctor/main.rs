@@ -9,6 +9,7 @@
 
 mod advice;
 mod arguments;
+mod blocked_groups;
 mod doubts;
 mod dynamodb;
 mod faults;

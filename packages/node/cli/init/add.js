@@ -78,9 +78,7 @@ function queueSettings(timeout, isFifo) {
   const receives = isFifo ? 2 * Math.ceil(FIFO_WAIT / (2 * visibility)) : 22;
   // Two alarms must look back over three visibility timeouts. Their period is 300 seconds, and CloudWatch allows a day.
   const periods = Math.min(288, Math.ceil(visibility / 100));
-  // On a FIFO queue, FailuresAlarm must also cover three retry delays of an hour.
-  const fifoPeriods = Math.max(periods, 40);
-  return { visibility: `${visibility}`, receives: `${receives}`, needed_periods: `${periods}`, fifo_periods: `${fifoPeriods}` };
+  return { visibility: `${visibility}`, receives: `${receives}`, needed_periods: `${periods}` };
 }
 
 /** @type {(destinations: string[]) => string} */

@@ -232,6 +232,28 @@ pub(crate) struct Alarm {
     /// Whether the alarm's actions are disabled. Always `false` for a deployed alarm that watches
     /// neither the functions being checked nor their queues.
     pub(crate) is_muted: bool,
+    /// `None` if it is unknown.
+    pub(crate) window: Option<AlarmWindow>,
+}
+
+/// An alarm fires if `datapoints` of its last `periods` are breaching.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AlarmWindow {
+    pub(crate) period_seconds: u64,
+    pub(crate) periods: u64,
+    pub(crate) datapoints: u64,
+}
+
+impl AlarmWindow {
+    /// Takes `Period`, `EvaluationPeriods` and `DatapointsToAlarm`, which defaults to all periods.
+    pub(crate) fn new([period, periods, datapoints]: [Setting<u64>; 3]) -> Option<Self> {
+        let periods = *periods.value()?;
+        Some(Self {
+            period_seconds: *period.value()?,
+            periods,
+            datapoints: datapoints.or(periods)?,
+        })
+    }
 }
 
 /// A function's environment variables that start with `LAMBDA_INBOX_`. Of all others, only the

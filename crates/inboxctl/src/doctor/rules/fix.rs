@@ -167,6 +167,18 @@ pub(crate) const ENABLE_ACTIONS: Change = Change {
     cdk: "actionsEnabled: true",
     terraform: "actions_enabled = true",
 };
+pub(crate) const EVALUATION_PERIODS: Change = Change {
+    cli: "",
+    template: "EvaluationPeriods: {}",
+    cdk: "evaluationPeriods: {}",
+    terraform: "evaluation_periods = {}",
+};
+pub(crate) const DATAPOINTS_TO_ALARM: Change = Change {
+    cli: "",
+    template: "DatapointsToAlarm: {}",
+    cdk: "datapointsToAlarm: {}",
+    terraform: "datapoints_to_alarm = {}",
+};
 const VARIABLE: Change = Change {
     cli: "",
     template: "Environment:\n  Variables:\n    {}",

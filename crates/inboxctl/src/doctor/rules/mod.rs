@@ -5,6 +5,7 @@
 
 mod alarms;
 mod batches;
+mod blocked_groups;
 mod connections;
 mod connectivity;
 mod dead_letters;
@@ -24,6 +25,7 @@ mod support;
 mod topics;
 
 pub(crate) use alarms::{may_never_fire, watched_function};
+pub(crate) use blocked_groups::periods_for_backoff;
 pub(crate) use connections::check_connections;
 pub(crate) use connectivity::{
     WHY_UNDECLARED_POOLER, check_route_to_sqs, end_of_support, may_use_undeclared_proxy,
@@ -88,7 +90,8 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
         let mapping_findings = rules.iter().filter_map(|rule| rule(mapping));
         let mapping_findings = mapping_findings
             .chain(dead_letters::missing(mapping, &dead_letter_queue_ids))
-            .chain(alarms::age_alarm_only(mapping, deployments));
+            .chain(alarms::age_alarm_only(mapping, deployments))
+            .chain(blocked_groups::short_alarm(mapping, deployments));
         findings.extend(mapping_findings.map(|finding| mapping.with_accepted_codes(finding)));
     }
     findings.extend(readers::check(deployments, &mut report.assumed));

@@ -93,9 +93,7 @@ def _queue_settings(timeout: int, is_fifo: bool) -> dict[str, str]:
     receives = 2 * math.ceil(FIFO_WAIT / (2 * visibility)) if is_fifo else 22
     # Two alarms must look back over three visibility timeouts. Their period is 300 seconds, and CloudWatch allows a day.
     periods = min(288, math.ceil(visibility / 100))
-    # On a FIFO queue, FailuresAlarm must also cover three retry delays of an hour.
-    fifo_periods = max(periods, 40)
-    return {"visibility": str(visibility), "receives": str(receives), "needed_periods": str(periods), "fifo_periods": str(fifo_periods)}
+    return {"visibility": str(visibility), "receives": str(receives), "needed_periods": str(periods)}
 
 
 def _arn_list(destinations: list[str]) -> str:

@@ -6,6 +6,7 @@ use super::expression::{at, quoted, refers_to, yaml};
 use super::inbox::{Inbox, applications, declare_application};
 use super::plan::Plan;
 use super::queues::PlannedQueue;
+use crate::doctor::rules::periods_for_backoff;
 use crate::doctor::{Source, entries};
 use serde_json::Value;
 use std::collections::HashMap;
@@ -14,9 +15,6 @@ use std::path::Path;
 pub(super) const FILE: &str = "alarms.yaml";
 const PERIODS: &str = "EvaluationPeriods";
 const PERIODS_DEFAULT: u64 = 3;
-const FIFO_PERIODS: &str = "FifoPeriods";
-/// On a FIFO queue, `FailuresAlarm` must also cover three retry delays of an hour.
-const FIFO_PERIODS_MIN: u64 = 40;
 
 /// `folder` is where `alarms.yaml` is, or will be.
 pub(super) fn extend(
@@ -67,23 +65,17 @@ pub(super) fn extend(
         // Two alarms must look back over three visibility timeouts. Their period is 300 seconds,
         // and CloudWatch allows a day.
         let periods = queue.visibility.as_secs().div_ceil(100).min(288);
+        // On a FIFO queue with backoff, `FailuresAlarm` must also cover three retry delays.
+        let mapping = consumer.mappings.first().filter(|_| queue.is_fifo);
+        let for_backoff =
+            mapping.and_then(|mapping| periods_for_backoff(&mapping.function, 3, 300));
+        let periods = periods.max(for_backoff.unwrap_or_default());
         if periods > current[PERIODS].as_u64().unwrap_or(PERIODS_DEFAULT) {
             parameters.push((PERIODS, periods.to_string()));
             if is_new && !is_declared(PERIODS) {
                 let file = file.display();
                 plan.notes.push(format!(
                     "In {file}, raise the two commented {PERIODS} to at least {periods}."
-                ));
-            }
-        }
-        let fifo_periods = periods.max(FIFO_PERIODS_MIN);
-        if queue.is_fifo && fifo_periods > current[FIFO_PERIODS].as_u64().unwrap_or_default() {
-            parameters.push((FIFO_PERIODS, fifo_periods.to_string()));
-            if is_new && !is_declared(FIFO_PERIODS) {
-                let file = file.display();
-                plan.notes.push(format!(
-                    "In {file}, raise the {PERIODS} of FailuresAlarm to at least {fifo_periods}, \
-                     so that it detects a blocked group."
                 ));
             }
         }

@@ -1,9 +1,9 @@
 //! Reads the CloudWatch alarms on SQS, Lambda and inbox metrics.
 
-use super::{AccountReader, is_denied, is_not_found};
+use super::{AccountReader, is_denied, is_not_found, to_setting};
 use crate::call::Error;
 use crate::doctor::model::fix_target::FixTarget;
-use crate::doctor::model::parts::{Alarm, Function};
+use crate::doctor::model::parts::{Alarm, AlarmWindow, Function};
 use crate::doctor::rules::watched_function;
 use crate::print::shell_quote;
 use aws_sdk_cloudwatch::types::{AlarmType, MetricAlarm};
@@ -91,7 +91,13 @@ impl AccountReader {
     fn convert_alarm(&self, alarm: MetricAlarm) -> Alarm {
         let name = alarm.alarm_name.unwrap_or_default();
         let dimensions = alarm.dimensions.unwrap_or_default().into_iter();
+        let window = [
+            alarm.period,
+            alarm.evaluation_periods,
+            alarm.datapoints_to_alarm,
+        ];
         Alarm {
+            window: AlarmWindow::new(window.map(to_setting)),
             fix_target: FixTarget::Account(format!(
                 "aws cloudwatch put-metric-alarm --region {} --alarm-name {}",
                 self.region,

@@ -6,8 +6,8 @@ use super::unknown::{TAG_DELIMITER, find_unknown_origin, for_display, unknown_or
 use crate::doctor::file::{entries, text};
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::{
-    Alarm, Database, Function, Mapping, Queue, Redrive, UnknownEvent, account_id, function_name,
-    pollers_max,
+    Alarm, AlarmWindow, Database, Function, Mapping, Queue, Redrive, UnknownEvent, account_id,
+    function_name, pollers_max,
 };
 use crate::doctor::model::setting::Setting;
 use crate::doctor::rules::may_never_fire;
@@ -254,7 +254,11 @@ impl<'a> Template<'a> {
             {
                 alarm.note_unknown("the metric", &json!([namespace, metric]));
             }
+            // Few alarms need their window checked, so an unknown one is not listed.
+            let silent = self.silent().properties(id);
+            let window = ["Period", "EvaluationPeriods", "DatapointsToAlarm"];
             Alarm {
+                window: AlarmWindow::new(window.map(|name| silent.number(&[name]))),
                 queue_id: queue.map(|(stack, id)| format!("{} {id}", stack.index)),
                 name: for_display(&self.tagged_name(id, "AlarmName")),
                 namespace,

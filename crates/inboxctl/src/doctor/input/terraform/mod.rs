@@ -10,8 +10,8 @@ mod topics;
 use crate::doctor::file::{File, entries, flag, items, number, text};
 use crate::doctor::model::deployment::Deployment;
 use crate::doctor::model::parts::{
-    Alarm, Database, Environment, Function, Mapping, Queue, Redrive, are_in_different_accounts,
-    function_name, pollers_max,
+    Alarm, AlarmWindow, Database, Environment, Function, Mapping, Queue, Redrive,
+    are_in_different_accounts, function_name, pollers_max,
 };
 use crate::doctor::model::setting::Setting;
 use crate::doctor::rules::may_never_fire;
@@ -377,7 +377,17 @@ fn alarm(alarm: Resource<'_>) -> Alarm {
             "the metric"
         });
     }
+    // Few alarms need their window checked, so an unknown one is not listed.
+    let window = ["period", "evaluation_periods", "datapoints_to_alarm"].map(|name| {
+        // A state has 0 for an unset number.
+        match number(&alarm.values[name]).filter(|value| *value > 0) {
+            Some(value) => Setting::Is(value),
+            None if alarm.is_pending(name) => Setting::Unknown,
+            None => Setting::Unset,
+        }
+    });
     let without_metric = Alarm {
+        window: AlarmWindow::new(window),
         fix_target: alarm.fix_target(),
         declaration: alarm.declaration(),
         name: alarm.text("alarm_name").unwrap_or(alarm.address).to_owned(),
