@@ -83,7 +83,9 @@ class Operate(Case):
 
         self.assertRegex(engineer.run(marked("fifo-causes")), r"(?s)1 failed: .*never_this_one.*groups: ann \(1\)")
         self.assertEqual(query("SELECT id FROM payment"), [])
-        self.assertRegex(engineer.run(marked("fifo-release"), {"release": "release --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
+        self.assertRegex(
+            engineer.run(marked("fifo-release"), {"release": "release --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1"
+        )
         self.assertEqual((query("SELECT id FROM payment"), self.fifo_settings()["receives"]), ([("p-2",)], 1000))
 
     def leave_a_backlog_as_an_outage_does(self) -> list[str]:

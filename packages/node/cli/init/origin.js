@@ -14,7 +14,10 @@ const GIT_URL = /^(?:git\+)?(https?|ssh|git|file):\/\/(?:([^/]*)@)?([\w.:~%+/-]+
 /** @type {(from?: string) => Origin} */
 function findOrigin(from) {
   const place = from ?? installedFrom() ?? process.env.INBOX_REPO;
-  if (!place) throw new Error('cannot locate lambda-inbox: give --from its git URL or the output folder of `make dist`, or export either as INBOX_REPO');
+  if (!place)
+    throw new Error(
+      'cannot locate lambda-inbox: give --from its git URL or the output folder of `make dist`, or export either as INBOX_REPO',
+    );
   if (!existsSync(place)) return fromGit(place);
   const isRepository = ['.git', 'HEAD'].some((name) => existsSync(join(place, name)));
   return isRepository ? fromGit(pathToFileURL(place).href) : { dist: place };
