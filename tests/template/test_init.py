@@ -191,25 +191,22 @@ class Init(unittest.TestCase):
             },
         )
 
-    def test_each_variable_of_the_runbooks_is_an_output_with_each_language_and_tool(self):
+    def test_each_variable_of_the_runbooks_is_set_by_inboxctl_env_and_by_terraforms_output(self):
         pages = [ROOT / "docs/guide/operating.md", *ROOT.glob("docs/guide/repairs.md"), *ROOT.glob("docs/runbooks/*.md")]
         used = set(re.findall(r"\$\{?((?:[A-Z][a-z]+){2,})\b", "".join(page.read_text() for page in pages)))
         self.assertIn("ConsumerFunctionName", used)
-        declarations = {
-            "sam": ("template.yaml", r"(?m)^  (\w+):\n(?:    .*\n)*?    Value:"),
-            "cdk": ("app.ts", r"CfnOutput\(stack, '(\w+)'"),
-            "terraform": ("main.tf", r'"(?:export )?(\w+)='),
-        }
-        for language, (tool, (file, pattern)) in itertools.product(LANGUAGES, declarations.items()):
+        printed = set(re.findall(r'"(\w+)"', (ROOT / "crates/inboxctl/src/commands/env.rs").read_text()))
+        self.assertEqual(used - printed, set())
+        for language in LANGUAGES:
             declared = set()
             for option in "--source=sqs", "--source=kinesis", "--store=dynamodb":
                 folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-                options = ["--name", "shop", "--tool", tool, "--language", language, option, "--from", ROOT]
+                options = ["--name", "shop", "--tool", "terraform", "--language", language, option, "--from", ROOT]
                 subprocess.run(
                     ["node", ROOT / "packages/node/cli/main.js", "init", folder, *options], check=True, stdout=subprocess.DEVNULL
                 )
-                declared |= set(re.findall(pattern, (folder / file).read_text()))
-            self.assertEqual(used - declared, set(), (language, tool))
+                declared |= set(re.findall(r'"(?:export )?(\w+)=', (folder / "main.tf").read_text()))
+            self.assertEqual(used - declared, set(), language)
 
     def test_a_stack_with_the_guides_additions_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
