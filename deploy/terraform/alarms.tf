@@ -13,8 +13,9 @@ locals {
     mapping     = aws_lambda_event_source_mapping.consumer.uuid
   }
   # With backoff, a blocked FIFO group fails once in each retry delay, and the alarm must not clear in between. 400 seconds allow for the
-  # attempt, as in the doctor and the CDK construct.
-  backoff_interval = try(var.function.environment[0].variables["LAMBDA_INBOX_RETRY_PAUSE_MAX_S"] + 400, 0)
+  # attempt, as in the doctor and the CDK construct. We can't read the function's own variables, because they are often unknown in a
+  # plan, and the provider rejects an unknown evaluation_periods.
+  backoff_interval = var.retry_pause_max_seconds == null ? 0 : var.retry_pause_max_seconds + 400
 }
 
 resource "aws_cloudwatch_metric_alarm" "inbox" {

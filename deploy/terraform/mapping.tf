@@ -15,6 +15,8 @@ locals {
 
   # A consumer with the poison retry has chosen progress over order.
   wants_order = local.is_fifo && var.poison_retry_seconds == null && !contains(var.accept, "fifo-group-overtaken")
+
+  sets_retry_delays = var.poison_retry_seconds != null || var.retry_pause_max_seconds != null
 }
 
 check "fifo_group_overtaken" {
@@ -108,7 +110,7 @@ resource "aws_iam_role_policy" "consumer" {
     Version = "2012-10-17"
     Statement = concat(
       [{ Effect = "Allow", Action = local.rights.source[local.source], Resource = try(var.queue.arn, var.stream.arn, var.table.stream_arn) }],
-      [for _ in var.poison_retry_seconds[*] : { Effect = "Allow", Action = local.rights.retryPause, Resource = try(var.queue.arn, null) }],
+      [for arn in var.queue[*].arn : { Effect = "Allow", Action = local.rights.retryPause, Resource = arn } if local.sets_retry_delays],
       local.outbox_statements,
       local.dynamodb_statements,
       [for it in aws_s3_bucket.discarded_records : {

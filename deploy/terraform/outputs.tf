@@ -12,6 +12,7 @@ output "environment" {
     local.key_variables,
     local.publishes ? { LAMBDA_INBOX_SEND_OUTBOX = "on" } : {},
     { for seconds in var.poison_retry_seconds[*] : "LAMBDA_INBOX_POISON_RETRY_S" => tostring(seconds) },
+    { for seconds in var.retry_pause_max_seconds[*] : "LAMBDA_INBOX_RETRY_PAUSE_MAX_S" => tostring(seconds) },
   )
   depends_on = [aws_lambda_invocation.migrate]
 }

@@ -27,17 +27,10 @@ variable "name" {
 variable "function" {
   description = <<-TEXT
     Your aws_lambda_function resource or data source. The module adds a policy to its role. If the event source uses a customer
-    managed KMS key, grant the role kms:Decrypt yourself. To use retry backoff, also grant it sqs:ChangeMessageVisibility. On a
-    FIFO queue, the alarm for failures covers the delay in the function's LAMBDA_INBOX_RETRY_PAUSE_MAX_S.
+    managed KMS key, grant the role kms:Decrypt yourself.
   TEXT
-  type = object({
-    arn           = string
-    function_name = string
-    role          = string
-    timeout       = number
-    environment   = optional(list(object({ variables = map(string) })))
-  })
-  nullable = false
+  type        = object({ arn = string, function_name = string, role = string, timeout = number })
+  nullable    = false
 }
 
 # The event source: set exactly one of queue, stream and table. Their retention periods have no defaults, because a wrong default
@@ -317,6 +310,25 @@ variable "poison_retry_seconds" {
   validation {
     condition     = var.poison_retry_seconds == null || length(var.queue[*]) == 1
     error_message = "Remove poison_retry_seconds, because it works only with a queue."
+  }
+}
+
+variable "retry_pause_max_seconds" {
+  description = <<-TEXT
+    Queues only. Enables backoff with this maximum retry delay, such as 3600. The module grants sqs:ChangeMessageVisibility, and adds
+    LAMBDA_INBOX_RETRY_PAUSE_MAX_S to its environment output. On a FIFO queue, it also makes the alarm for failures cover three such
+    delays, so that the alarm detects a blocked group. The function needs a network route to SQS, and in Node and Python its inbox
+    needs the sqs option. By default, backoff is disabled.
+  TEXT
+  type        = number
+  default     = null
+  validation {
+    condition     = alltrue([for seconds in var.retry_pause_max_seconds[*] : seconds == floor(seconds) && seconds >= 1 && seconds <= 39600])
+    error_message = "Set retry_pause_max_seconds to a whole number from 1 to 39600."
+  }
+  validation {
+    condition     = var.retry_pause_max_seconds == null || length(var.queue[*]) == 1
+    error_message = "Remove retry_pause_max_seconds, because it works only with a queue."
   }
 }
 

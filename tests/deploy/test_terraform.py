@@ -280,11 +280,13 @@ class PlansOfOpenTofu(unittest.TestCase):
 
     def test_only_backoff_on_a_fifo_queue_makes_the_alarm_for_failures_look_further_back(self):
         fifo = known_queue(receives=1000, fifo_queue=True, message_retention_seconds=1209600)
-        backoff = {"function": "${aws_lambda_function.with_backoff}"}
+        backoff = {"retry_pause_max_seconds": 3600}
         planned = self.planned({"fifo": fifo, "both": fifo | backoff, "backoff": known_queue() | backoff})
         for call, failure_periods in ("fifo", 4), ("both", 40), ("backoff", 4):
             alarms = [planned[f'module.{call}.aws_cloudwatch_metric_alarm.inbox["{name}"]'] for name in ("Failures", "ConsumerErrors")]
             self.assertEqual([(it["datapoints_to_alarm"], it["evaluation_periods"]) for it in alarms], [(3, failure_periods), (2, 4)])
+            policy = planned[f"module.{call}.aws_iam_role_policy.consumer"]["policy"]
+            self.assertEqual("sqs:ChangeMessageVisibility" in policy, call != "fifo")
 
     def test_two_queues_on_dynamodb_share_one_table_that_stays_and_need_no_function(self):
         first = ON_DYNAMODB | NEW_QUEUE | {"write_to": ["${aws_dynamodb_table.orders.arn}"]}

@@ -17,19 +17,6 @@ resource "aws_lambda_function" "consumer" {
   }
 }
 
-resource "aws_lambda_function" "with_backoff" {
-  function_name = "orders-with-backoff"
-  role          = aws_iam_role.consumer.arn
-  filename      = "code.zip"
-  runtime       = "python3.13"
-  handler       = "orders.handler"
-  timeout       = 60
-  environment {
-    # The ARN is unknown in the plan.
-    variables = { LAMBDA_INBOX_RETRY_PAUSE_MAX_S = 3600, TOKEN = sensitive("a token"), DLQ = aws_sqs_queue.dead.arn }
-  }
-}
-
 resource "aws_sqs_queue" "orders" {
   name                       = "orders"
   visibility_timeout_seconds = 730

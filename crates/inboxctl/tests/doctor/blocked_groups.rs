@@ -86,4 +86,9 @@ fn a_plan_gets_the_fix_in_terraforms_syntax() {
     let said = check(&format!("{plan:#}"));
     assert_eq!(said.found(), [MISSED]);
     assert_has(&said.first("fix"), &["evaluation_periods = 40"]);
+
+    let own = "aws_cloudwatch_metric_alarm.ship";
+    let ours = "module.ship.aws_cloudwatch_metric_alarm.inbox";
+    let said = check(&format!("{plan:#}").replace(own, ours));
+    assert_has(&said.first("fix"), &["retry_pause_max_seconds = 3600"]);
 }

@@ -9,6 +9,8 @@ use lambda_inbox_connect::table::RETRY_PAUSE_MAX_S;
 use std::time::Duration;
 
 const FAILED_METRIC: &str = "lambda_inbox.inbox.failed";
+/// The end of the address of our Terraform module's alarms, which users cannot edit.
+const MODULE_ALARM: &str = ".aws_cloudwatch_metric_alarm.inbox";
 /// The allowance for the attempt between two retry delays. The CDK construct and the Terraform
 /// module use the same one.
 const ATTEMPT_SECONDS: u64 = 400;
@@ -51,10 +53,14 @@ pub(super) fn short_alarm(mapping: &Mapping, deployments: &[Deployment]) -> Opti
     });
     let (alarm, window, needed) = *too_short.collect::<Option<Vec<_>>>()?.first()?;
     let datapoints = window.datapoints;
-    let fix = match alarm.fix_target {
+    let fix = match &alarm.fix_target {
         // `put-metric-alarm` would replace all of the alarm's settings.
         FixTarget::Account(_) => format!(
             "Where you deploy the alarm, set EvaluationPeriods to {needed} and DatapointsToAlarm to {datapoints}."
+        ),
+        FixTarget::Terraform(address) if address.ends_with(MODULE_ALARM) => format!(
+            "# Add to the call of lambda-inbox's module\nretry_pause_max_seconds = {}",
+            delay.as_secs()
         ),
         _ => alarm.fix_target.combined_snippet(&[
             (&EVALUATION_PERIODS, needed.to_string()),
