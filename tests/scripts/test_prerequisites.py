@@ -17,7 +17,7 @@ class Prerequisites(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.bin = self.folder / "bin"
         self.bin.mkdir()
-        for name in "bash cc cut dirname git id make openssl ps rm sed sort".split():
+        for name in "bash cc cut dirname git id make mkdir openssl ps rm sed sort".split():
             (self.bin / name).symlink_to(shutil.which(name))
         (self.bin / "python3").symlink_to(PYTHON)
         self.replace("rustc", "echo rustc 1.200.0")

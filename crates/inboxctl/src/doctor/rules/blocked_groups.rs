@@ -62,7 +62,11 @@ pub(super) fn short_alarm(mapping: &Mapping, deployments: &[Deployment]) -> Opti
             "# Add to the call of lambda-inbox's module\nretry_pause_max_seconds = {}",
             delay.as_secs()
         ),
-        _ => alarm.fix_target.combined_snippet(&[
+        FixTarget::Template(_)
+        | FixTarget::Cdk(_)
+        | FixTarget::Terraform(_)
+        | FixTarget::SqsSubscription
+        | FixTarget::Unknown => alarm.fix_target.combined_snippet(&[
             (&EVALUATION_PERIODS, needed.to_string()),
             (&DATAPOINTS_TO_ALARM, datapoints.to_string()),
         ]),
