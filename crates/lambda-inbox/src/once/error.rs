@@ -76,7 +76,13 @@ impl CallError {
     }
 
     pub(super) fn into_check_error(self, name: &str, id: Option<&str>) -> OnceError {
-        OnceError::new(format!("the check of {} failed", label(name, id))).caused_by(self.source)
+        let problem = match self.is_not_done {
+            true => {
+                "could not connect, so the outcome stays unknown: if its search did succeed, give not_done a text"
+            }
+            false => "failed",
+        };
+        OnceError::new(format!("the check of {} {problem}", label(name, id))).caused_by(self.source)
     }
 }
 

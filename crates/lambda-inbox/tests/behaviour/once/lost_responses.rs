@@ -92,6 +92,7 @@ async fn a_check_that_could_not_connect_does_not_repeat_the_call() {
         })
         .await;
         assert_eq!(outcome, expected, "{fault}: {reason}");
+        assert_eq!(reason.contains("could not connect"), outcome == Failed);
     }
 }
 
