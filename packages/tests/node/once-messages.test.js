@@ -100,7 +100,7 @@ test('a fallback is not called while a result is missing, even if the check find
   await send(({ once }) => once({}, () => new Date()));
   const check = () => Promise.reject(new NotDone('no charge found'));
   const retried = await send(({ once }) => once({}, charge, { check }).catch(() => once({}, charge, { id: 'fallback' })));
-  assert.equal(retried.outcome, 'failed');
+  assert.equal(retried.outcome, 'poison');
   assert.deepEqual(cards.charged, []);
 });
 

@@ -77,9 +77,8 @@ class Results(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
-    def test_a_check_or_an_operator_can_supply_a_missing_result(self):
+    def test_an_operator_can_supply_a_missing_result(self):
         self.run_call("connect", 1, object)
-        self.assertEqual(self.run_call("connect", 1, never, check=returning({"id": 3})).values, [{"id": 3}])
         attempt = re.search(r"inboxctl calls done (\S+) --replace", self.run_call("connect", 1, never).reason)[1]
         self.sql(f"SELECT lambda_inbox.replace_result('{attempt}', '[7]', kind => 'json')")
         self.assertEqual(self.run_call("connect", 1, never).values, [[7]])
@@ -148,14 +147,26 @@ class Results(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
-    def test_a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_again(self):
+    def test_a_replay_that_cannot_decode_its_result_runs_neither_the_call_nor_its_check(self):
         def test(name):
-            label = ["x" * LIMIT]
-            self.run_call(name, 1, returning(label), check=never)
-            for check, reason in (raising(NotDone()), "with under 128 KiB"), (raising(OSError("503")), "503"), (list, "raise NotDone"):
-                self.assert_ends(self.run_call(name, 1, never, check=check), "failed", reason)
-            self.assert_ends(self.run_call(name, 1, never, check=returning(label)), "poison", "larger than 256 KiB")
+            self.run_call(name, 1, returning(["x" * LIMIT]), check=never)
+            self.assert_ends(self.run_call(name, 1, never, check=returning({"id": 3})), "poison", "with under 128 KiB")
             self.assertEqual(self.stored(), {"1": ""})
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_a_call_that_is_its_own_check_may_return_nothing_and_its_refusal_leaves_the_outcome_unknown(self):
+        def test(name):
+            def run_as_own_check(id, call):
+                return self.run_call(name, id, call, check=call)
+
+            for id, result in ("a", None), ("b", False):
+                run_as_own_check(id, raising(TimeoutError()))
+                self.assert_ends(run_as_own_check(id, raising(NotDone())), "failed", "is the call itself")
+                self.assert_ends(run_as_own_check(id, returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
+                self.assertIsNone(self.stored()[id])
+                self.assert_ends(run_as_own_check(id, returning(result)), "processed")
+            self.assertEqual(self.stored(), {"a": "null", "b": "false"})
 
         self.for_each(BOTH_KINDS, test)
 

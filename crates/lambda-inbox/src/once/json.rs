@@ -42,9 +42,9 @@ const FOUND_NOTHING: &str = "it returned an empty list or map, None or false: re
 /// result could not be stored.
 ///
 /// # Errors
-/// As for `once`. If a later run cannot decode the stored result, it gets the result from the
-/// [check](OnceJson::check), and never calls again. Without a check, it fails permanently, so give
-/// any field that you add to `T` a default. The error names the command that replaces the result.
+/// As for `once`. If a later run cannot decode the stored result, it fails permanently and never
+/// calls again, so give any field that you add to `T` a default. The error names the command that
+/// replaces the result.
 pub fn once_json<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     _tx: &'a PgConnection,
     name: &str,
@@ -68,7 +68,8 @@ impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
 
     /// Like [`Once::check`](super::Once::check). The check fails if it returns an empty list or map,
     /// `None` or `false`, because a search that found nothing must return [`CallError::not_done`].
-    /// A wrapper such as `{"data": []}` counts as a result.
+    /// A wrapper such as `{"data": []}` counts as a result, so if the call is its own check, return
+    /// a struct instead of a `bool`.
     pub fn check(mut self, check: impl Future<Output = Result<T, CallError>> + Send + 'a) -> Self {
         self.0.check = Some(Box::pin(async move {
             let found = check.await?;

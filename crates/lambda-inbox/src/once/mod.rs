@@ -63,6 +63,8 @@ use std::time::Duration;
 /// timeout. Send the request from within `call`, and not from a spawned task or thread, which would
 /// continue after the handler has been stopped. Use `once` even with an idempotency key, because
 /// services forget their keys: send the key inside `call`, and send the same request as the check.
+/// That request must not return [`CallError::not_done`], because a refusal says nothing about the
+/// earlier attempt. If `call` has a fallback, the check must instead search every provider.
 ///
 /// The call belongs to its message, so the inbox needs a key that a producer's resend keeps, such
 /// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls

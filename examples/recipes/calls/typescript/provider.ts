@@ -9,11 +9,13 @@ const base = new URL(providerUrl);
 // The statuses with which your provider refuses a request without acting.
 const REFUSED = [400, 401, 403, 404, 422, 429];
 const connector = buildConnector({ timeout: 2000, allowH2: false });
-// Nothing is sent until the TLS handshake has finished. The error has no cause, because a reset would look like a lost response.
+// Nothing is sent until the TLS handshake has finished. `syscall` tells the inbox that even a reset was a failure to connect.
 const connect: buildConnector.connector = (options, done) =>
-  connector(options, (error: NodeJS.ErrnoException | null, socket) =>
-    socket ? done(null, socket) : done(new NotDone(`cannot connect: ${error?.message || error?.code}`), null),
-  );
+  connector(options, (error: NodeJS.ErrnoException | null, socket) => {
+    if (socket) return done(null, socket);
+    const cause = Object.assign(new Error(error?.message || error?.code), { syscall: 'connect' });
+    return done(new NotDone('cannot connect', { cause }), null);
+  });
 // Opens a new connection for each request.
 const dispatcher = new Agent({ connect, pipelining: 0 });
 

@@ -146,7 +146,7 @@ impl Calls {
                 }
                 CallState::Done { result, attempt } => {
                     drop(running);
-                    return self.replay(call, once, result, &attempt).await;
+                    return self.replay(call, &once.format, result, &attempt);
                 }
                 CallState::OtherScope { reason } | CallState::Refused { reason } => {
                     return Err(self.refuse(reason));
@@ -176,11 +176,12 @@ impl Calls {
         }
     }
 
-    /// Returns the result that an earlier run has stored, or asks the check if it is unusable.
-    async fn replay<T>(
+    /// Returns the result that an earlier run has stored. It never asks the check, which may send
+    /// the call's own request, with an idempotency key that has expired.
+    fn replay<T>(
         &self,
         call: &CallAttempt,
-        once: &mut Prepared<'_, T>,
+        format: &Format<T>,
         result: CallResult,
         attempt: &str,
     ) -> Result<T, OnceError> {
@@ -189,30 +190,14 @@ impl Calls {
             id = call.id,
             "a call was skipped, and its stored result was used"
         );
-        if let Some(value) = (once.format.decode)(result) {
-            return Ok(value);
-        }
-        if let Some(check) = &mut once.check {
-            match inside_call(check).await {
-                Ok(found) => {
-                    let copy = (once.format.decode)((once.format.encode)(&found));
-                    return copy.ok_or_else(|| self.refuse_result(call));
-                }
-                Err(error) if error.is_empty_search() => {}
-                Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
-            }
-        }
-        let reason = format!(
-            "the result of {} is missing or cannot be decoded: let a check return it, return `()` \
-             from once_json, or run `inboxctl calls done {attempt} --replace --result VALUE` \
-             (--result-json if the result is not a string) with under 128 KiB, and redrive the \
-             message",
-            label(&call.name, call.id.as_deref())
-        );
-        // The check's search may not show the result yet, so such a message is retried.
-        Err(match once.check {
-            Some(_) => self.postpone(OnceError::new(reason)),
-            None => self.refuse(reason),
+        (format.decode)(result).ok_or_else(|| {
+            self.refuse(format!(
+                "the result of {} is missing or cannot be decoded: give new fields a default, \
+                 return `()` from once_json, or run `inboxctl calls done {attempt} --replace \
+                 --result VALUE` (--result-json if the result is not a string) with under 128 KiB, \
+                 and redrive the message",
+                label(&call.name, call.id.as_deref())
+            ))
         })
     }
 

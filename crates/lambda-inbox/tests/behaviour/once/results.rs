@@ -265,51 +265,31 @@ async fn a_fallback_is_not_called_while_the_first_calls_result_is_missing() {
     world
         .sql("UPDATE lambda_inbox.inbox_call SET result = '', result_kind = 'missing'")
         .await;
-    for (has_check, outcome) in [(false, Poison), (true, Failed)] {
-        let work = async move |tx: &PgConnection| {
-            let mut first = once(tx, "charge", &(), never()).id(1);
-            if has_check {
-                first = first.check(async { Err(CallError::not_done("no charge found")) });
-            }
-            first.await.unwrap_err();
-            let fallback = once(tx, "fallback", &(), async { Ok("second".to_owned()) });
-            Ok(fallback.id(1).await.map(drop)?)
-        };
-        assert_eq!(world.run(work).await.0, outcome);
-        assert!(!world.calls().await.contains("second"));
-    }
+    let work = async move |tx: &PgConnection| {
+        once(tx, "charge", &(), never()).id(1).await.unwrap_err();
+        let fallback = once(tx, "fallback", &(), async { Ok("second".to_owned()) });
+        Ok(fallback.id(1).await.map(drop)?)
+    };
+    assert_eq!(world.run(work).await.0, Poison);
+    assert!(!world.calls().await.contains("second"));
 }
 
 #[tokio::test]
-async fn a_replay_that_cannot_decode_its_result_asks_the_check_and_never_calls_again() {
-    let long = || vec!["x".repeat(LIMIT)];
+async fn a_replay_that_cannot_decode_its_result_runs_neither_the_call_nor_its_check() {
     let world = World::new().await;
     let first = async move |tx: &PgConnection| {
-        let call = once_json(tx, "label", &(), async { Ok(long()) }).id(1);
+        let call = once_json(tx, "label", &(), async { Ok(vec!["x".repeat(LIMIT)]) }).id(1);
         Ok(call.check(never()).await.map(drop)?)
     };
     assert_eq!(world.run(first).await.0, Poison);
-    for (found, outcome, expected) in [
-        (
-            Err(CallError::not_done("no label")),
-            Failed,
-            "with under 128 KiB",
-        ),
-        (Err("status 503".into()), Failed, "status 503"),
-        (Ok(long()), Processed, ""),
-    ] {
-        let replay = async move |tx: &PgConnection| {
-            let call = once_json(tx, "label", &(), never())
-                .id(1)
-                .check(async { found });
-            assert!(call.await? == long());
-            Ok(())
-        };
-        let (seen, reason) = world.run(replay).await;
-        assert_eq!(seen, outcome, "{reason}");
-        assert!(reason.contains(expected), "{reason}");
-        assert_eq!(world.calls().await, "1=");
-    }
+    let replay = async move |tx: &PgConnection| {
+        let call = once_json(tx, "label", &(), never()).id(1);
+        Ok(call.check(async { Ok([7]) }).await.map(drop)?)
+    };
+    let (outcome, reason) = world.run(replay).await;
+    assert_eq!(outcome, Poison, "{reason}");
+    assert!(reason.contains("with under 128 KiB"), "{reason}");
+    assert_eq!(world.calls().await, "1=");
 }
 
 #[tokio::test]
