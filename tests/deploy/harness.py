@@ -162,6 +162,17 @@ class Case(unittest.TestCase):
         passed = {it["check"] for it in report["checks"] if it["status"] == "passed"}
         self.assertEqual((report["status"], "prune" in passed), ("passed", project.store == "postgres"), report)
 
+    def assert_the_stacks_name_is_enough(self, project: Project, source_arn: str):
+        """`inboxctl --stack` finds the consumer, and the functions and queues that the stack's outputs name."""
+        inboxctl = f"'{project.inboxctl}' --stack {project.name}"
+        names = json.loads(project.run(f"{inboxctl} env --json 2>/dev/null"))
+        outputs = {name: value for name, value in outputs_of(project.name).items() if name in names}
+        self.assertEqual({name: names[name] for name in outputs}, outputs)
+        self.assertEqual(names["ConsumerFunctionName"], consumer_of(source_arn).rpartition(":")[2])
+        self.assertTrue(names["ConsumerName"], names)
+        if ":sqs:" in source_arn:
+            self.assertIn("0 would be redriven", project.run(f"{inboxctl} redrive --dry-run"))
+
     def assert_the_doctor_finds_nothing(self, project: Project, *files: str | pathlib.Path):
         """The files are templates, cdk.out or a plan. The names of deployed functions work too."""
         report = project.run(f"'{project.inboxctl}' doctor --json {' '.join(map(str, files))}", check=False)

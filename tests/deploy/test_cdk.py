@@ -49,6 +49,7 @@ class Cdk(Case):
             self.assert_books_once_and_prunes(project, mapping["EventSourceArn"], outputs["PruneFunctionName"])
         else:
             self.assert_books_once_on_dynamodb(mapping["EventSourceArn"])
+        self.assert_the_stacks_name_is_enough(project, mapping["EventSourceArn"])
         if source == "sqs":
             self.assert_is_verified(project, outputs["VerifyCommand"])
         return project

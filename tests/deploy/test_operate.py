@@ -83,10 +83,12 @@ class Operate(Case):
 
         self.assertRegex(engineer.run(marked("fifo-causes")), r"(?s)1 failed: .*never_this_one.*groups: ann \(1\)")
         self.assertEqual(query("SELECT id FROM payment"), [])
-        self.assertRegex(
-            engineer.run(marked("fifo-release"), {"release": "release --yes"}), "(?s)groups: ann.*Moved to the DLQ.*example: p-1"
-        )
+        released = engineer.run(marked("fifo-release"), {"release": "release --yes"})
+        self.assertRegex(released, "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
         self.assertEqual((query("SELECT id FROM payment"), self.fifo_settings()["receives"]), ([("p-2",)], 1000))
+        self.assertRegex(engineer.run("inboxctl status"), r"enabled +0 +0 +1 ")
+        engineer.run(re.findall("inboxctl discard .*", released)[0].strip() + " --yes")
+        self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
 
     def leave_a_backlog_as_an_outage_does(self) -> list[str]:
         """Ten payments reach the DLQ, although the first has committed. The next has used up its receives, and four more wait.
@@ -204,7 +206,7 @@ class Operate(Case):
         self.assertIn("Outbox: 1 to send", engineer.run(marked("outbox-status")))
         receipts = aws("sqs").create_queue(QueueName=name)["QueueUrl"]
         engineer.run(marked("outbox-retry"))
-        self.invoke(prune, {"relay": {}})
+        self.assertIn("1 sent", engineer.run(marked("outbox-relay")))
         self.assertNotIn("Outbox", engineer.run(marked("outbox-status")))
         self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
 

@@ -38,6 +38,7 @@ class Sam(Case):
             self.assert_books_once_and_prunes(project, arn, outputs["PruneFunctionName"])
         else:
             self.assert_books_once_on_dynamodb(arn)
+        self.assert_the_stacks_name_is_enough(project, arn)
         functions = " ".join(value for name, value in outputs.items() if name.endswith("FunctionName"))
         report = project.run(f"'{project.inboxctl}' doctor --json {functions}", check=False)
         # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it.

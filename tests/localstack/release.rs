@@ -1,4 +1,4 @@
-//! `inboxctl causes` and `release` on a FIFO queue with blocked groups.
+//! `inboxctl causes`, `release` and `discard` on a FIFO queue with blocked groups.
 
 use crate::fifo::{assert_carried_out, send};
 use lambda_inbox_tests::{
@@ -102,6 +102,19 @@ async fn a_fixed_cause_needs_no_command_and_only_the_released_group_is_overtaken
         preview.starts_with("No message in the failure"),
         "{again:?}"
     );
+
+    let (_, discard) = moved.trim().split_once("inboxctl ").expect(moved);
+    let discard = Vec::from_iter(discard.split(' '));
+    let variables = [("DATABASE_URL", url.as_str())];
+    for (more, code) in [(&["mistyped", "--yes"][..], 3), (&[], 3), (&["--yes"], 0)] {
+        let output = run_inboxctl(&[&discard[..], more].concat(), &variables).await;
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
+    let queues = format!("--from {} --to {}", dlq.url(), queue.url());
+    let left = run(&format!("redrive --dry-run --key other {queues}")).await;
+    let groups = Vec::from_iter(left.lines().filter(|line| line.contains("groups: ")));
+    assert_eq!(groups, ["       groups: earlier (1)"], "{left}");
+    assert_carried_out(&mut connection, "hopeless", &[2]).await;
 }
 
 #[tokio::test]

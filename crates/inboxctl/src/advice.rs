@@ -4,9 +4,9 @@ use crate::call::Common;
 use crate::print::shell_quote_if_needed;
 
 /// The commands that take the operate function as `--function`.
-const OPERATE_COMMANDS: [&str; 13] = [
-    "calls", "causes", "explain", "failures", "forget", "outbox", "parked", "redrive", "relay",
-    "release", "reopen", "status", "verify",
+const OPERATE_COMMANDS: [&str; 14] = [
+    "calls", "causes", "discard", "explain", "failures", "forget", "outbox", "parked", "redrive",
+    "relay", "release", "reopen", "status", "verify",
 ];
 
 impl Common {

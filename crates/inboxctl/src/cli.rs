@@ -2,6 +2,7 @@
 //! unchanged are declared with their command's struct in `lambda-inbox-functions`.
 
 use crate::call::{Common, STACK_VARIABLE};
+use crate::commands::discard::Discard;
 use crate::commands::env::Env;
 use crate::commands::init::Init;
 use crate::commands::init::add::Add;
@@ -99,7 +100,7 @@ impl Cli {
                 "from" | "to" | "consumer" => optional(option),
                 _ => option,
             }),
-            "release" => command
+            "release" | "discard" => command
                 .mut_arg("queue", optional)
                 .mut_arg("consumer", optional),
             "parked" => command.mut_subcommands(|action| match action.get_name() {
@@ -139,7 +140,7 @@ impl Cli {
                     ("verify", "function") => Some(visible.help(
                         "The optional lambda-inbox-operate function (not the consumer), which is used to check the database",
                     )),
-                    ("redrive" | "release", "function") => Some(visible.help(
+                    ("redrive" | "release" | "discard", "function") => Some(visible.help(
                         "Read the database through this operate function; this machine still calls SQS",
                     )),
                     _ => Some(visible),
@@ -182,7 +183,7 @@ pub(crate) enum Command {
         #[arg(long, requires = "queue")]
         show_body: bool,
     },
-    /// Show the recent activity of the consumers and the outbox
+    /// Show the queues, and the recent activity of the consumers and the outbox
     #[command(after_help = status::HELP)]
     Status {
         /// Refresh every two seconds, until Ctrl-C
@@ -196,6 +197,7 @@ pub(crate) enum Command {
     #[command(after_help = causes::HELP)]
     Causes(CausesRequest),
     Release(Release),
+    Discard(Discard),
     /// Stop a consumer from reading messages
     #[command(after_help = PAUSE_HELP)]
     Pause(PauseOptions),
@@ -259,7 +261,7 @@ pub(crate) enum Command {
     },
     /// Send the pending outbox messages now
     #[command(
-        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count.\n\nExample:\n  inboxctl relay --stack payments"
+        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count, except with a stack whose prune function sends the outbox. The command then runs that function, and fails if an earlier message is still unsent.\n\nExample:\n  inboxctl relay --stack payments"
     )]
     Relay,
     /// List, retry or skip the messages that the outbox could not send

@@ -18,10 +18,13 @@ impl Command {
         common: &Common,
         stack: Option<&Stack>,
     ) -> Result<ExitCode, Error> {
-        self.check_engine_support(common)?;
-        let stack = || {
+        self.check_engine_support(common, stack.is_some())?;
+        let required_stack = || {
             stack.unwrap_or_else(|| {
-                let message = format!("pass --stack NAME, or set {STACK_VARIABLE}\n");
+                let message = format!(
+                    "pass --stack NAME, or set {STACK_VARIABLE}; with Terraform, copy the output \
+                     on_call from a newly generated project, which sets it\n"
+                );
                 clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
             })
         };
@@ -46,13 +49,14 @@ impl Command {
                 )
                 .await
             }
-            Self::Status { watch } => status::run(common, watch).await,
+            Self::Status { watch } => Box::pin(status::run(common, stack, watch)).await,
             Self::Failures(command) => failures::run(common, command).await,
             Self::Causes(command) => causes::run(common, command).await,
             Self::Release(command) => Box::pin(command.run(common)).await,
-            Self::Pause(command) => command.run(common, stack(), false).await,
-            Self::Resume(command) => command.run(common, stack(), true).await,
-            Self::Env(_) => Box::pin(Env::run(common, stack())).await,
+            Self::Discard(command) => Box::pin(command.run(common)).await,
+            Self::Pause(command) => command.run(common, required_stack(), false).await,
+            Self::Resume(command) => command.run(common, required_stack(), true).await,
+            Self::Env(_) => Box::pin(Env::run(common, required_stack())).await,
             Self::Forget { command, yes } => forget::run(common, command, yes).await,
             Self::Redrive {
                 command,
@@ -64,7 +68,7 @@ impl Command {
             Self::Prune { command, yes } => prune::run(common, command, yes).await,
             Self::Migrate { print: true, .. } => migrate::print_script(common),
             Self::Migrate { command, yes, .. } => migrate::run(common, command, yes).await,
-            Self::Relay => outbox::relay(common).await,
+            Self::Relay => outbox::relay(common, stack).await,
             Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
             Self::Parked { command, yes } => parked::run(common, command, yes).await,
             Self::Calls { command, yes } => calls::run(common, command, yes).await,
@@ -84,7 +88,7 @@ impl Command {
 
     /// Warns the user if this command reads only Postgres, but the environment configures an inbox
     /// on DynamoDB or Redis. Fails instead if there is no Postgres database to read.
-    fn check_engine_support(&self, common: &Common) -> Result<(), Error> {
+    fn check_engine_support(&self, common: &Common, has_stack: bool) -> Result<(), Error> {
         match self {
             Self::Doctor(_)
             | Self::Verify(_)
@@ -95,12 +99,14 @@ impl Command {
             | Self::Sandbox(_)
             | Self::Redrive { .. }
             | Self::Release(_)
+            | Self::Discard(_)
             | Self::Pause(_)
             | Self::Resume(_)
             | Self::Env(_)
             | Self::Completions { .. } => {}
             Self::Explain { .. } | Self::Forget { .. }
                 if dynamodb::table_name(common).is_some() => {}
+            Self::Status { .. } if has_stack => {}
             Self::Explain { queue: Some(_), .. }
                 if common.function.is_none() && !has_database() => {}
             Self::Ui(_)

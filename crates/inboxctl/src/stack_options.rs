@@ -42,7 +42,8 @@ pub(crate) async fn apply(
         Command::Explain { .. }
         | Command::Forget { .. }
         | Command::Redrive { .. }
-        | Command::Release(_) => stack.store()?,
+        | Command::Release(_)
+        | Command::Discard(_) => stack.store()?,
         // These check the consumer's store by reading its function.
         Command::Doctor(_) | Command::Verify(_) => StoreVariables::new(),
         _ if common.function.is_some() => StoreVariables::new(),
@@ -92,28 +93,46 @@ fn check_database_variables(stack: &Stack, common: &Common) -> Result<(), Error>
 /// Narrows the stack to the consumer, queue and function that the options name. A queue's name is
 /// replaced with its ARN, because the queue may be in another account.
 async fn narrow(stack: &mut Stack, common: &Common, command: &mut Command) -> Result<(), Error> {
-    // For a prune, `*` means all consumers.
-    let consumer = common.consumer.as_deref().filter(|name| *name != "*");
-    stack.look_up_consumer_names(consumer).await;
-    if let Some(name) = consumer {
-        stack.choose_consumer(name)?;
-    }
+    let changes_a_source = matches!(
+        command,
+        Command::Pause(_)
+            | Command::Resume(_)
+            | Command::Redrive { .. }
+            | Command::Release(_)
+            | Command::Discard(_)
+    );
+    let needs_fifo = matches!(command, Command::Release(_));
     let (queue, function) = match command {
         Command::Explain { queue, .. } => (queue.as_mut(), None),
         Command::Env(env) => (env.queue.as_mut(), None),
         Command::Redrive { command, .. } => (Some(&mut command.to), None),
         Command::Release(release) => (Some(&mut release.queue), None),
+        Command::Discard(discard) => (Some(&mut discard.queue), None),
         Command::Verify(verify) => (verify.queue.as_mut(), Some(&verify.consumer_function)),
         Command::Pause(options) | Command::Resume(options) => {
             (None, options.consumer_function.as_ref())
         }
         _ => (None, None),
     };
-    if let Some(queue) = queue.filter(|queue| !queue.is_empty()) {
+    let queue = queue.filter(|queue| !queue.is_empty());
+    let function = function.filter(|function| !function.is_empty());
+    // For a prune, `*` means all consumers.
+    let consumer = common.consumer.as_deref().filter(|name| *name != "*");
+    stack.look_up_consumer_names(consumer).await;
+    if let Some(name) = consumer {
+        stack.choose_consumer(
+            name,
+            changes_a_source && queue.is_none() && function.is_none(),
+        )?;
+    }
+    if let Some(queue) = queue {
         *queue = stack.choose_queue(queue)?;
     }
-    if let Some(function) = function.filter(|function| !function.is_empty()) {
+    if let Some(function) = function {
         stack.choose_function(function)?;
+    }
+    if needs_fifo {
+        stack.retain_if_any(ConsumerMapping::reads_fifo_queue);
     }
     Ok(())
 }
@@ -132,7 +151,7 @@ async fn fill_in_options(
             doctor.functions.extend(stack.inbox_functions()?.prune);
         }
         Command::Verify(verify) => fill_in_verify(stack, verify)?,
-        Command::Ui(ui) => fill_in_ui(stack, ui).await,
+        Command::Ui(ui) => fill_in_ui(stack, common, ui).await?,
         Command::Explain {
             command,
             queue,
@@ -160,6 +179,10 @@ async fn fill_in_options(
             release.queue = queue(stack, "--queue").await?;
             release.consumer = stack.consumer_name()?;
         }
+        Command::Discard(discard) => {
+            discard.queue = queue(stack, "--queue").await?;
+            discard.consumer = stack.consumer_name()?;
+        }
         Command::Prune { command, .. } => drop_redundant_consumers(stack, command)?,
         _ => {}
     }
@@ -178,6 +201,7 @@ fn choose_function(stack: &Stack, command: &Command) -> Result<Option<String>, E
     let (role, function) = match command {
         Command::Migrate { .. } => ("migrate", functions.migrate),
         Command::Prune { .. } => ("prune", functions.prune),
+        Command::Relay if functions.lists_by_name() => ("prune", functions.prune),
         _ => ("operate", functions.operate),
     };
     if function.is_some() || !is_on_postgres {
@@ -189,6 +213,8 @@ fn choose_function(stack: &Stack, command: &Command) -> Result<Option<String>, E
         | Command::Verify(_)
         | Command::Redrive { .. }
         | Command::Release(_)
+        | Command::Discard(_)
+        | Command::Status { .. }
         | Command::Explain { queue: Some(_), .. } => {
             eprintln!("note: {missing}, so the database is not read; {ADD_OPERATE}");
             Ok(None)
@@ -273,7 +299,10 @@ fn fill_in_verify(stack: &Stack, verify: &mut Verify) -> Result<(), Error> {
 }
 
 /// Adds the function and the queue of each consumer whose name is known.
-async fn fill_in_ui(stack: &Stack, ui: &mut Ui) {
+async fn fill_in_ui(stack: &Stack, common: &Common, ui: &mut Ui) -> Result<(), Error> {
+    if common.consumer.is_some() && !stack.mappings.is_empty() {
+        stack.only_consumer()?;
+    }
     for label in stack.distinct(ConsumerMapping::label) {
         let mut stack = stack.clone();
         stack.retain_if_any(|mapping| mapping.label() == label);
@@ -285,13 +314,15 @@ async fn fill_in_ui(stack: &Stack, ui: &mut Ui) {
             let function = stack.mappings[0].function.clone();
             ui.consumer_function.push((name.clone(), function));
         }
-        if value_for(&ui.queue, name).is_none() {
-            match stack.queue(&format!("--queue {name}=QUEUE")).await {
-                Ok(queue) => ui.queue.extend(queue.map(|queue| (name.clone(), queue))),
-                Err(error) => eprintln!("warning: no queue is shown for {name}: {error}"),
-            }
+        let has_queue = value_for(&ui.queue, name).is_some();
+        match stack.queue(&format!("--queue {name}=QUEUE")).await {
+            Ok(_) if has_queue => {}
+            Ok(queue) => ui.queue.extend(queue.map(|queue| (name.clone(), queue))),
+            Err(_) if has_queue => ui.may_have_other_queues = true,
+            Err(error) => eprintln!("warning: no queue is shown for {name}: {error}"),
         }
     }
+    Ok(())
 }
 
 /// Removes `--consumer` from the request if it only served to choose the prune function, because

@@ -7,7 +7,7 @@ use crate::print;
 use lambda_inbox_functions::redrive::{CausesRequest, LoggedCauses};
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "Requires LAMBDA_INBOX_FAILURE_LOG=on in the consumer. Each message counts once, under the outcome and error of its last attempt. Errors that differ only in a value count as one cause. Each cause lists its key scopes, such as tenants, the FIFO groups that it blocks, and when its messages first failed, even if that was before --since. Beyond 10,000 messages, the others are counted but not named.
+pub(crate) const HELP: &str = "Requires LAMBDA_INBOX_FAILURE_LOG=on in the consumer. Each message counts once, under the outcome and error of its last attempt. Errors that differ only in a value count as one cause. Each cause lists its consumers, its key scopes, such as tenants, the FIFO groups that it blocks, and when its messages first failed, even if that was before --since. Beyond 10,000 messages, the others are counted but not named.
 
 A message that has since been processed is left out, unless it has no key or its key is in the time-ordered table. A message that is already in the DLQ is listed. Crashes and database outages aren't listed, because they can't be logged.
 
@@ -50,6 +50,11 @@ pub(super) async fn read_causes(
     request: &CausesRequest,
 ) -> Result<LoggedCauses, Error> {
     let mut answer = common.call(request).await?;
+    if request.consumer.is_some() {
+        for cause in &mut answer.causes {
+            cause.consumers.clear();
+        }
+    }
     if answer.unprocessed.is_none() {
         eprintln!(
             "warning: the operate function is older than inboxctl, so it reads only recent failures, \

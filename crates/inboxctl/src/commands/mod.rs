@@ -3,6 +3,8 @@
 
 pub(crate) mod calls;
 pub(crate) mod causes;
+pub(crate) mod discard;
+mod dlq;
 pub(crate) mod env;
 pub(crate) mod explain;
 pub(crate) mod failures;

@@ -5,7 +5,7 @@ use crate::call::{Common, Error, aws_config};
 use crate::print::{self, format_time};
 use crate::progress::Progress;
 use crate::prompt::ask;
-use crate::stack::{ConsumerMapping, Stack};
+use crate::stack::{ConsumerMapping, Stack, dead_letter_queue, message_count};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use clap::Args;
@@ -25,12 +25,14 @@ You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and t
 Example:
   inboxctl pause --stack payments";
 
-pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, first see docs/runbooks/redrive.md#recover-a-fifo-queue-in-order.
+pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, newer ones would overtake them, so the command warns, and needs a confirmation or --yes even in a script.
 
 You need the same permissions as for `inboxctl pause`.
 
 Example:
   inboxctl resume --stack payments";
+
+const RECOVER_IN_ORDER: &str = "docs/runbooks/redrive.md#recover-a-fifo-queue-in-order";
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for the mappings. Those of a broker can take several minutes.
@@ -41,7 +43,7 @@ pub(crate) struct PauseOptions {
     /// Choose the consumer by its Lambda function, if its name cannot be found
     #[arg(long, value_name = "FUNCTION")]
     pub(crate) consumer_function: Option<String>,
-    /// Skip the confirmation prompt, which is shown only in a terminal
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -65,7 +67,9 @@ impl PauseOptions {
         let sources = stack.distinct(ConsumerMapping::source_name).join(", ");
         let verb = if enable { "Resume" } else { "Pause" };
         let question = format!("{verb} {consumer}, which reads {sources}?");
-        if !ask(&question, self.yes || !stdin().is_terminal())? {
+        let may_overtake = enable && warn_about_fifo_dlqs(stack).await;
+        let needs_no_answer = self.yes || !(stdin().is_terminal() || may_overtake);
+        if !ask(&question, needs_no_answer)? {
             return Ok(ExitCode::SUCCESS);
         }
         set_all_enabled(stack, enable).await?;
@@ -106,6 +110,32 @@ async fn without_dlq_mappings(stack: &Stack) -> Result<Stack, Error> {
     let mut stack = stack.clone();
     stack.retain_if_any(|mapping| !reads_dlq(mapping));
     Ok(stack)
+}
+
+/// Warns if newer messages may overtake those in a FIFO queue's DLQ, and returns whether it did.
+async fn warn_about_fifo_dlqs(stack: &Stack) -> bool {
+    let mut has_warned = false;
+    for mapping in stack.mappings.iter().filter(|it| it.reads_fifo_queue()) {
+        let queue = mapping.source_name();
+        let state = match count_in_dlq(mapping).await {
+            Ok(0) => continue,
+            Ok(count) => format!("has {}", print::pluralize(count, "message")),
+            Err(error) => format!("could not be checked ({})", chain(&*error)),
+        };
+        eprintln!(
+            "warning: the DLQ of {queue} {state}. Once you resume, newer messages overtake those in \
+             the DLQ. To keep their order, follow {RECOVER_IN_ORDER}"
+        );
+        has_warned = true;
+    }
+    has_warned
+}
+
+async fn count_in_dlq(mapping: &ConsumerMapping) -> Result<u64, Error> {
+    match dead_letter_queue(mapping.source()).await? {
+        Some(dlq) => message_count(&dlq).await,
+        None => Ok(0),
+    }
 }
 
 /// Changes all mappings and waits for them. If one cannot be changed, the others still are.

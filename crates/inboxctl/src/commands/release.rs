@@ -4,20 +4,18 @@
 //! each blocked message has been due for another delivery.
 
 use super::causes::{print_gaps, read_causes};
-use super::redrive::{OVERTAKEN, postgres, print_cause, run_until_done};
-use crate::call::{Common, Error, has_database, region};
+use super::dlq::{can_read_log, print_in_full, read_dlq, scan_of};
+use crate::call::{Common, Error, region};
 use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print::{self, shell_quote_if_needed};
 use crate::progress::Progress;
 use crate::prompt::ask;
+use crate::unknown_calls;
 use clap::Args;
-use lambda_inbox::address::Address;
 use lambda_inbox::sqs::{BACKOFF_RECEIVES_FIFO, Queue, text};
 use lambda_inbox_connect::facts::RETENTION_MAX;
 use lambda_inbox_functions::duration::show;
-use lambda_inbox_functions::redrive::{
-    Cause, CauseKind, CausesRequest, KeyKind, KeyStore, Redrive,
-};
+use lambda_inbox_functions::redrive::{Cause, CauseKind, CausesRequest};
 use serde_json::json;
 use std::collections::HashSet;
 use std::process::ExitCode;
@@ -83,12 +81,13 @@ impl Release {
         let visibility = attributes.visibility_timeout.unwrap_or_default();
         let wait = visibility + PROPAGATION;
 
-        let mut scan = self.dry_run(&queue, &dlq);
+        let mut scan = scan_of(dlq.arn(), queue.url.clone(), &self.consumer);
         let earlier = read_dlq(common, &scan).await?;
         let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
         let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
         scan.skip = HashSet::from_iter(earlier.into_iter().flat_map(|cause| cause.message_ids));
         self.print_preview(common, visibility, &scan.skip).await?;
+        unknown_calls::print_note(common, Some(&self.consumer)).await;
         let question = format!("Release them? This takes {}.", show(wait));
         if !ask(&question, self.yes)? {
             return Ok(ExitCode::SUCCESS);
@@ -110,7 +109,7 @@ impl Release {
             cause.count = cause.count.saturating_sub(unread_earlier);
         }
         moved.retain(|cause| cause.count > 0);
-        print_moved(common, &moved)?;
+        self.print_moved(common, &moved)?;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -150,15 +149,36 @@ impl Release {
         Ok(())
     }
 
-    fn dry_run(&self, queue: &Queue, dlq: &Address) -> Redrive {
-        Redrive {
-            from: dlq.arn(),
-            to: queue.url.clone(),
-            consumer: self.consumer.clone(),
-            key: Some(KeyKind::Other),
-            dry_run: true,
-            ..Redrive::default()
+    fn print_moved(&self, common: &Common, causes: &[Cause]) -> Result<(), Error> {
+        if common.json {
+            return Ok(print::json(&json!({ "moved": causes }))?);
         }
+        if causes.is_empty() {
+            println!(
+                "No new message was found in the DLQ. A message moves only if it has had \
+                 {LOWERED_COUNT} receives, and the mapping is enabled."
+            );
+            return Ok(());
+        }
+        println!("Moved to the DLQ:");
+        print_in_full(common, causes);
+        // Messages that only moved with a failed one can still be redriven.
+        let failed = causes
+            .iter()
+            .filter(|cause| cause.kind == CauseKind::Failed);
+        let ids = failed.flat_map(|cause| &cause.message_ids);
+        let mut ids = Vec::from_iter(ids.map(|id| shell_quote_if_needed(id))).join(" ");
+        if ids.is_empty() {
+            ids.push_str("MESSAGE_ID");
+        }
+        let [consumer, queue] = [&self.consumer, &self.queue].map(|it| shell_quote_if_needed(it));
+        let discard = common.with_function("inboxctl discard");
+        println!(
+            "Their groups continue without them, so correct those groups' data. A message that \
+             still fails would block its group again after a redrive, so delete it:\n  \
+             {discard} --consumer {consumer} --queue {queue} {ids}"
+        );
+        Ok(())
     }
 }
 
@@ -213,54 +233,6 @@ async fn lower_temporarily(
     }
 }
 
-/// Returns the messages in the DLQ that `scan` selects, by cause.
-async fn read_dlq(common: &Common, scan: &Redrive) -> Result<Vec<Cause>, Error> {
-    let keys = match can_read_log(common) {
-        true => postgres(common),
-        false => KeyStore::Unavailable,
-    };
-    let progress = Progress::new("reading the DLQ");
-    // The scan must make its messages visible again before Ctrl-C ends the process.
-    let interrupt = Some(interrupt::subscribe());
-    let report = run_until_done(scan, &keys, &interrupt, drop).await?;
-    drop(progress);
-    if interrupt.is_some_and(|interrupt| *interrupt.borrow()) {
-        std::process::exit(EXIT_INTERRUPTED.into());
-    }
-    match report.error {
-        Some(error) => Err(format!("the DLQ could not be read: {error}").into()),
-        None => Ok(report.causes),
-    }
-}
-
-fn print_moved(common: &Common, causes: &[Cause]) -> Result<(), Error> {
-    if common.json {
-        return Ok(print::json(&json!({ "moved": causes }))?);
-    }
-    if causes.is_empty() {
-        println!(
-            "No new message was found in the DLQ. A message moves only if it has had {LOWERED_COUNT} \
-             receives, and the mapping is enabled."
-        );
-    } else {
-        println!("Moved to the DLQ:");
-        print_in_full(common, causes);
-        println!("{OVERTAKEN}");
-    }
-    Ok(())
-}
-
-/// Prints every cause and group, because each group's data needs to be corrected afterwards.
-fn print_in_full(common: &Common, causes: &[Cause]) {
-    for cause in causes {
-        print_cause(common, cause, usize::MAX);
-    }
-}
-
 fn is_unread(cause: &Cause) -> bool {
     cause.kind == CauseKind::Unread
-}
-
-fn can_read_log(common: &Common) -> bool {
-    common.function.is_some() || has_database()
 }

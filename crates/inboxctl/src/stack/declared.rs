@@ -13,6 +13,7 @@ use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
 
 const FUNCTION: &str = "AWS::Lambda::Function";
+const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
 const TABLES: &str = "Custom::LambdaInboxTables";
 
 /// What a deployment declares. Functions are given by their plain names.
@@ -28,8 +29,10 @@ pub(super) struct Declared {
     pub(super) inbox_functions: Vec<InboxFunctions>,
     /// The consumer name of each function for which the deployment states it.
     pub(super) consumer_names: HashMap<String, String>,
-    /// The pairs of a consumer function and its prune function that the deployment states.
-    pub(super) prune_functions: Vec<(String, String)>,
+    /// The prune function of each consumer function for which the deployment states it.
+    pub(super) prune_by_function: HashMap<String, String>,
+    /// The prune function that was declared together with a mapping, by the mapping's UUID.
+    pub(super) prune_by_mapping: HashMap<String, String>,
 }
 
 /// The JSON that Terraform's `on_call` output has in place of a stack's name.
@@ -92,9 +95,7 @@ impl Declared {
                 stacks.push(client.describe(&nested.physical_id).await?);
             }
             declared.add_stack(&stack);
-            if stack.resources_of(TABLES).len() > 1 {
-                declared.add_constructs(&stack, &client).await?;
-            }
+            declared.pair_mappings(&stack, &client).await?;
         }
         // A hand-written template may migrate the tables in another way.
         if declared.inbox_functions.is_empty() {
@@ -109,8 +110,7 @@ impl Declared {
             resources.map(|resource| resource.physical_id.clone())
         };
         self.functions.extend(physical_ids(FUNCTION));
-        self.mappings
-            .extend(physical_ids("AWS::Lambda::EventSourceMapping"));
+        self.mappings.extend(physical_ids(MAPPING));
         for tables in stack.resources_of(TABLES) {
             let roles = ["Migrate", "Prune", "Operate"];
             self.add_inbox_functions(roles.map(|role| sibling(stack, &tables.logical_id, role)));
@@ -123,23 +123,34 @@ impl Declared {
             if let Some(function) = values.get(function) {
                 let entry = |key| Some((function_name(function).into(), values.get(key)?.clone()));
                 self.consumer_names.extend(entry("ConsumerName"));
-                self.prune_functions.extend(entry(prune));
+                self.prune_by_function.extend(entry(prune));
             }
         }
     }
 
-    /// Pairs the functions of a CDK stack with its constructs. Only the template shows that,
-    /// because each construct makes its consumer depend on its own `Tables`.
-    async fn add_constructs(&mut self, stack: &Description, client: &Client) -> Result<(), Error> {
-        let template = client.json_template(&stack.arn).await?;
-        let resources = &template["Resources"];
-        for function in stack.resources_of(FUNCTION) {
-            let dependencies = items(&resources[&function.logical_id]["DependsOn"]);
-            let prunes = dependencies
-                .filter_map(|id| id.as_str().filter(|id| resources[*id]["Type"] == TABLES))
-                .filter_map(|tables| sibling(stack, tables, "Prune"));
-            self.prune_functions
-                .extend(prunes.map(|prune| (function.physical_id.clone(), prune)));
+    /// Pairs a stack's mappings with its prune functions. If a CDK stack has several constructs,
+    /// only the template shows the pairs, because each mapping depends on its construct's `Tables`.
+    async fn pair_mappings(&mut self, stack: &Description, client: &Client) -> Result<(), Error> {
+        let all_tables = stack.resources_of(TABLES);
+        let template = match all_tables.len() {
+            0 | 1 => None,
+            _ => Some(client.json_template(&stack.arn).await?),
+        };
+        for mapping in stack.resources_of(MAPPING) {
+            let depends_on = |tables: &str| {
+                template.as_ref().is_none_or(|template| {
+                    let resource = &template["Resources"][&mapping.logical_id];
+                    items(&resource["DependsOn"]).any(|id| id == tables)
+                })
+            };
+            let mut tables = all_tables.iter().map(|tables| tables.logical_id.as_str());
+            // A mapping can also depend on other constructs, which leaves its own unknown.
+            let own = tables.find(|tables| depends_on(tables));
+            let own = own.filter(|_| !tables.any(depends_on));
+            if let Some(prune) = own.and_then(|tables| sibling(stack, tables, "Prune")) {
+                self.prune_by_mapping
+                    .insert(mapping.physical_id.clone(), prune);
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::aws::request_error;
 use crate::call::{Call, Common, Error, FunctionKind, region};
 use crate::print::escape_for_terminal;
 use lambda_inbox::address::name_of;
-use lambda_inbox::sqs::Queue;
+use lambda_inbox::sqs::{Attributes, Queue};
 use lambda_inbox_connect::chain;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -90,9 +90,19 @@ impl Stack {
 
 /// Returns the ARN of a queue's dead-letter queue.
 pub(crate) async fn dead_letter_queue(queue: &str) -> Result<Option<String>, Error> {
-    let attributes = find(queue).await?.attributes().await;
-    let attributes = attributes.map_err(request_error("sqs:GetQueueAttributes"))?;
+    let attributes = queue_attributes(queue).await?;
     Ok(attributes.dead_letter_queue.map(|dlq| dlq.arn()))
+}
+
+/// Returns SQS's estimate of the available and in-flight messages in a queue.
+pub(crate) async fn message_count(queue: &str) -> Result<u64, Error> {
+    let attributes = queue_attributes(queue).await?;
+    Ok(attributes.visible + attributes.hidden)
+}
+
+pub(crate) async fn queue_attributes(queue: &str) -> Result<Attributes, Error> {
+    let attributes = find(queue).await?.attributes().await;
+    attributes.map_err(request_error("sqs:GetQueueAttributes"))
 }
 
 pub(crate) async fn queue_url(queue: &str) -> Result<String, Error> {

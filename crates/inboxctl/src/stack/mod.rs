@@ -13,7 +13,7 @@ mod lookups;
 mod narrow;
 mod read;
 
-pub(crate) use self::lookups::{dead_letter_queue, queue_url};
+pub(crate) use self::lookups::{dead_letter_queue, message_count, queue_attributes, queue_url};
 
 use crate::call::Error;
 use crate::doctor::parts::function_name;
@@ -59,6 +59,8 @@ pub(crate) struct InboxFunctions {
     pub(crate) consumers: Vec<String>,
     /// The prune function's key retention, if it is the same for all consumers.
     pub(crate) retention: Option<String>,
+    /// The prune function's connection settings, which may include a password.
+    database: Vec<Option<String>>,
 }
 
 impl InboxFunctions {
@@ -67,15 +69,18 @@ impl InboxFunctions {
     fn one_of<'a>(candidates: &[&'a Self]) -> Option<&'a Self> {
         let all = || candidates.iter().copied();
         let best = all().min_by_key(|functions| functions.operate.is_none())?;
-        let is_same = |other: &Self| best.lists_by_name() && other.consumers == best.consumers;
-        (candidates.len() == 1 || all().all(is_same)).then_some(best)
+        (candidates.len() == 1 || all().all(|other| best.can_replace(other))).then_some(best)
+    }
+
+    fn can_replace(&self, other: &Self) -> bool {
+        self.lists_by_name() && self.consumers == other.consumers && self.database == other.database
     }
 
     fn lists(&self, consumer: &str) -> bool {
         self.consumers.iter().any(|listed| listed == consumer)
     }
 
-    fn lists_by_name(&self) -> bool {
+    pub(crate) fn lists_by_name(&self) -> bool {
         !self.consumers.is_empty() && !self.lists("*")
     }
 }
@@ -94,6 +99,10 @@ impl ConsumerMapping {
 
     pub(crate) fn reads_sqs(&self) -> bool {
         self.source().contains(":sqs:")
+    }
+
+    pub(crate) fn reads_fifo_queue(&self) -> bool {
+        self.reads_sqs() && self.source().ends_with(".fifo")
     }
 
     /// Returns the queue's name, or else the source's ARN.
@@ -139,7 +148,19 @@ impl Stack {
         match InboxFunctions::one_of(&Vec::from_iter(&self.inbox_functions)) {
             Some(functions) => Ok(functions.clone()),
             None if self.inbox_functions.is_empty() => Ok(InboxFunctions::default()),
-            None => Err(self.several_consumers()),
+            None if self.distinct(ConsumerMapping::label).len() > 1 => {
+                Err(self.several_consumers())
+            }
+            None => {
+                let operate = self.inbox_functions.iter().flat_map(|it| &it.operate);
+                let names = Vec::from_iter(operate.map(|arn| function_name(arn))).join(", ");
+                Err(format!(
+                    "the stack {} has several inboxes, so choose one by its queue, or with \
+                     --function. Its operate functions are [{names}]",
+                    self.name
+                )
+                .into())
+            }
         }
     }
 

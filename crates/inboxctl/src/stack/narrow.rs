@@ -9,7 +9,15 @@ use lambda_inbox::address::Address;
 impl Stack {
     /// Keeps the mappings of this consumer, or else those that may be its own. None remains for a
     /// consumer in another stack, which shares this stack's prune function.
-    pub(crate) fn choose_consumer(&mut self, name: &str) -> Result<(), Error> {
+    ///
+    /// If the stack doesn't know the name, it may be mistyped. With `needs_certainty`, it then
+    /// chooses nothing among several functions.
+    pub(crate) fn choose_consumer(
+        &mut self,
+        name: &str,
+        needs_certainty: bool,
+    ) -> Result<(), Error> {
+        let has_several = self.distinct(ConsumerMapping::function_name).len() > 1;
         let names = self.known_names();
         let is_listed = self
             .inbox_functions
@@ -29,7 +37,13 @@ impl Stack {
             mapping.consumer.is_none() && mapping.inbox_functions.iter().all(allows)
         }) {
             let functions = self.distinct(ConsumerMapping::function_name).join(" or ");
-            eprintln!("warning: cannot confirm that {name} is the consumer name in {functions}");
+            let doubt = format!("cannot confirm that {name} is the consumer name in {functions}");
+            if needs_certainty && has_several && !is_listed {
+                let fix = "check the name, and also pass the consumer's queue, or --consumer-function \
+                    for pause and resume";
+                return Err(format!("{doubt}: {fix}").into());
+            }
+            eprintln!("warning: {doubt}");
         } else if is_listed {
             self.mappings.clear();
         } else {

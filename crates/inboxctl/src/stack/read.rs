@@ -12,9 +12,20 @@ use aws_sdk_lambda::operation::get_function_configuration::GetFunctionConfigurat
 use aws_sdk_lambda::types::EventSourceMappingConfiguration as Configuration;
 use lambda_inbox_connect::setting::Setting;
 use lambda_inbox_connect::table::{
-    DYNAMODB_TABLE, PRUNE_CONSUMERS, REDIS_URL, RETENTION, RETENTION_PER_CONSUMER,
+    DATABASE_URL, DB_HOST, DB_NAME, DB_PORT, DB_SECRET_ARN, DYNAMODB_TABLE, PRUNE_CONSUMERS,
+    REDIS_URL, RETENTION, RETENTION_PER_CONSUMER, SCHEMA,
 };
 use std::time::Duration;
+
+/// The variables that tell one inbox on Postgres from another.
+const DATABASE_SETTINGS: [Setting; 6] = [
+    DATABASE_URL,
+    DB_SECRET_ARN,
+    DB_HOST,
+    DB_PORT,
+    DB_NAME,
+    SCHEMA,
+];
 
 impl Stack {
     /// Reads a stack, given its name, its ARN, or the value from Terraform's `on_call` output.
@@ -56,6 +67,9 @@ async fn read_prune_settings(lambda: &Client, functions: &mut InboxFunctions) ->
         let names = variable(&prune, PRUNE_CONSUMERS).unwrap_or_default();
         let names = names.split(',').map(|name| name.trim().to_owned());
         functions.consumers = names.filter(|name| !name.is_empty()).collect();
+        functions.database = DATABASE_SETTINGS
+            .map(|setting| variable(&prune, setting))
+            .into();
         let is_same_for_all = variable(&prune, RETENTION_PER_CONSUMER).is_none();
         functions.retention = variable(&prune, RETENTION).filter(|_| is_same_for_all);
     }
@@ -70,14 +84,10 @@ async fn read_mapping(
 ) -> Result<Option<ConsumerMapping>, Error> {
     let arn = configuration.function_arn().unwrap_or_default();
     let name = function_name(arn);
-    let is_declared = declared
-        .mappings
-        .contains(configuration.uuid().unwrap_or_default())
+    let uuid = configuration.uuid().unwrap_or_default();
+    let is_declared = declared.mappings.contains(uuid)
         || (declared.functions.contains(name) && arn.starts_with(&declared.function_arn(name)));
-    // The operate function may have a mapping too, for a queue that wakes up the relay.
-    let operate = Some(declared.function_arn(name));
-    let mut all = declared.inbox_functions.iter();
-    if !is_declared || all.any(|functions| functions.operate == operate) {
+    if !is_declared {
         return Ok(None);
     }
     let Some(function) = read_function(lambda, arn).await? else {
@@ -88,16 +98,9 @@ async fn read_mapping(
         return Ok(None);
     }
     let store = read_store(&function);
-    let pairs = declared
-        .prune_functions
-        .iter()
-        .filter(|pair| pair.0 == name);
-    let prunes = Vec::from_iter(pairs.map(|(_, prune)| Some(declared.function_arn(prune))));
-    let mut candidates = Vec::from_iter(&declared.inbox_functions);
-    if candidates.len() > 1 && !prunes.is_empty() {
-        candidates.retain(|functions| prunes.contains(&functions.prune));
-    }
-    let functions = InboxFunctions::one_of(&candidates).filter(|_| store.is_empty());
+    let prune = declared.prune_by_function.get(name);
+    let prune = prune.or(declared.prune_by_mapping.get(uuid));
+    let functions = inbox_functions_of(declared, prune).filter(|_| store.is_empty());
     let log_group = function.logging_config().and_then(|logs| logs.log_group());
     Ok(Some(ConsumerMapping {
         consumer,
@@ -108,6 +111,20 @@ async fn read_mapping(
         store,
         configuration,
     }))
+}
+
+/// Returns the inbox functions that include this prune function, or that are interchangeable with it.
+fn inbox_functions_of<'a>(
+    declared: &'a Declared,
+    prune: Option<&String>,
+) -> Option<&'a InboxFunctions> {
+    let prune = prune.map(|prune| declared.function_arn(prune));
+    let mut candidates = Vec::from_iter(&declared.inbox_functions);
+    let mut all = declared.inbox_functions.iter();
+    if let Some(own) = all.find(|functions| prune.is_some() && functions.prune == prune) {
+        candidates.retain(|functions| *functions == own || functions.can_replace(own));
+    }
+    InboxFunctions::one_of(&candidates)
 }
 
 /// Returns the function's variables for an inbox on DynamoDB or Redis.

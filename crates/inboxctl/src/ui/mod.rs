@@ -28,6 +28,9 @@ pub(crate) struct Ui {
     /// Show the backlog and DLQ messages of a consumer's queue, given by name, URL or ARN
     #[arg(long, value_name = "CONSUMER=QUEUE", value_parser = parse_pair)]
     pub(crate) queue: Vec<(String, String)>,
+    /// Whether a consumer may read more queues than the one that the page shows.
+    #[arg(skip)]
+    pub(crate) may_have_other_queues: bool,
     /// Show CloudWatch's duplicate count and the doctor's findings for a consumer's function
     #[arg(long, value_name = "CONSUMER=FUNCTION", value_parser = parse_pair)]
     pub(crate) consumer_function: Vec<(String, String)>,

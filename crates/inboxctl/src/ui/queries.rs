@@ -1,7 +1,7 @@
 //! The UI's read-only queries.
 
 use super::{App, advice, aws, value_for};
-use crate::call::Error;
+use crate::call::{Error, STACK_VARIABLE};
 use crate::commands::parked::decode_base64;
 use crate::doctor::Doctor;
 use lambda_inbox::address::Address;
@@ -161,14 +161,20 @@ fn setup(app: &App) -> Value {
     let names = |option: &[(String, String)]| {
         Vec::from_iter(option.iter().map(|(consumer, _)| consumer.clone()))
     };
-    let commands = SUGGESTED_COMMANDS
-        .map(|name| (name, app.common.with_function(&format!("inboxctl {name}"))));
+    // The commands are pasted into another terminal, which may lack the stack's variable.
+    let mut common = app.common.clone();
+    if common.resolved_stack.is_some() {
+        common.stack = common.stack.or(std::env::var(STACK_VARIABLE).ok());
+    }
+    let commands =
+        SUGGESTED_COMMANDS.map(|name| (name, common.with_function(&format!("inboxctl {name}"))));
     json!({
         "commands": BTreeMap::from(commands),
         "name": app.data_source_name(),
         "is_read_only": options.read_only,
         "shows_body": options.show_body,
         "with_queue": names(&options.queue),
+        "may_have_other_queues": options.may_have_other_queues,
         "with_function": names(&options.consumer_function),
     })
 }

@@ -123,6 +123,7 @@ async fn a_flood_is_counted_in_full_and_hides_no_rare_cause() {
         "10500 failed: no stock for …",
         "groups: kiosk (1)",
         "groups: stall (1)",
+        "card declined\n       consumers: billing (1)",
         "those of 10000 of the 10502 messages",
     ] {
         assert!(text.contains(expected), "{expected}\n{text}");

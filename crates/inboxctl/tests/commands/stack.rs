@@ -1,6 +1,6 @@
 //! `--stack` on the layouts that our templates deploy, and `pause`, `resume` and `env`.
 
-use crate::stack_account::{Account, FUNCTION, NESTED, Stack, State, TABLES, arn};
+use crate::stack_account::{Account, FUNCTION, MAPPING, NESTED, Stack, State, TABLES, arn};
 use crate::support::inboxctl;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -191,6 +191,7 @@ async fn each_command_runs_in_its_function_unless_one_is_passed() {
     for (line, function) in [
         ("migrate --yes", "migrate-fn"),
         ("prune --dry-run", "prune-fn"),
+        ("relay", "prune-fn"),
         ("status", "operate-fn"),
         ("forget order-7 --consumer billing", "operate-fn"),
         ("parked retry --all --consumer billing --yes", "operate-fn"),
@@ -200,11 +201,59 @@ async fn each_command_runs_in_its_function_unless_one_is_passed() {
         let invoked = account.state().invoked.pop();
         assert_eq!(invoked.expect(line).0, function);
     }
-    let advice = account.run("relay --stack shop").failed_text(3);
+    let advice = account.run("relay --stack shop").failed(3);
     assert!(
         advice.contains("`inboxctl --stack shop outbox`"),
         "{advice}"
     );
+    // A prune function for all consumers leaves the outbox to the operate function.
+    let account = Account::new(flat(ROOT_TEMPLATE, "parcels", "*")).await;
+    account.run("relay --stack shop").failed(3);
+    assert_eq!(account.state().invoked.pop().unwrap().0, "operate-fn");
+}
+
+#[tokio::test]
+async fn status_shows_the_queues_without_an_operate_function_and_if_that_fails() {
+    for (state, code) in [(without_operate(), 0), (added(), 3)] {
+        let counts = &[("bills.fifo", "12"), ("dead-bills.fifo", "3")];
+        let account = Account::new(State { counts, ..state }).await;
+        account.run("pause --stack shop --consumer billing").good();
+        let text = account.run("status --stack shop").failed_text(code);
+        let words = Vec::from_iter(text.split_whitespace()).join(" ");
+        for row in [
+            "shipping enabled 0 0 0 parcels",
+            "billing paused 12 0 3 bills.fifo",
+        ] {
+            assert!(words.contains(row), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn resume_needs_a_confirmation_if_newer_messages_would_overtake_a_fifo_dlq() {
+    let counts = &[("dead-bills.fifo", "3"), ("dead-parcels", "5")];
+    let account = Account::new(State { counts, ..added() }).await;
+    for consumer in ["billing", "shipping"] {
+        let line = format!("pause --stack shop --consumer {consumer}");
+        account.run(&line).good();
+    }
+    account
+        .run("resume --stack shop --consumer shipping")
+        .good();
+    let resume = "resume --stack shop --consumer billing";
+    let said = account.run(resume).failed(3);
+    assert!(said.contains("DLQ of bills.fifo has 3 messages"), "{said}");
+    assert_eq!(states(&account)[..2], ["Enabled", "Disabled"]);
+    account.run(&format!("{resume} --yes")).good();
+    assert_eq!(states(&account)[1], "Enabled");
+}
+
+#[tokio::test]
+async fn release_chooses_the_only_consumer_of_a_fifo_queue() {
+    let account = Account::new(added()).await;
+    let said = account.run("release --stack shop").failed(3);
+    assert!(said.contains("add --yes"), "{said}");
+    assert_eq!(account.state().received_from[0], "dead-bills.fifo");
 }
 
 #[tokio::test]
@@ -223,6 +272,8 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
     let resources = &[
         (FUNCTION, "Ship0A0A0A0A", "ship-fn"),
         (FUNCTION, "Bill0B0B0B0B", "bill-fn"),
+        (MAPPING, "InboxMapping", "0"),
+        (MAPPING, "InboxTwoMapping", "1"),
         (TABLES, "InboxTables1A1A1A1A", "a"),
         (TABLES, "InboxTwoTables1B1B1B1B", "b"),
         (FUNCTION, "InboxTwoPrune2B2B2B2B", "prune-two-fn"),
@@ -235,8 +286,8 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
         .variables
         .insert("prune-two-fn", prune_variables("billing"));
     state.stacks.get_mut("shop").unwrap().template = json!({ "Resources": {
-        "Ship0A0A0A0A": { "DependsOn": ["Role", "InboxTables1A1A1A1A"] },
-        "Bill0B0B0B0B": { "DependsOn": ["InboxTwoTables1B1B1B1B"] },
+        "InboxMapping": { "DependsOn": ["Role", "InboxTables1A1A1A1A"] },
+        "InboxTwoMapping": { "DependsOn": ["InboxTwoTables1B1B1B1B"] },
         "InboxTables1A1A1A1A": { "Type": TABLES },
         "InboxTwoTables1B1B1B1B": { "Type": TABLES },
     }});
@@ -249,6 +300,33 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
     account.run("prune --stack shop --consumer shipping --dry-run");
     let (function, event) = account.state().invoked.pop().unwrap();
     assert_eq!((&*function, event.get("consumers")), ("prune-fn", None));
+}
+
+#[tokio::test]
+async fn each_nested_stack_has_its_own_consumer_even_if_its_function_is_elsewhere() {
+    let root = &[(NESTED, "Ship", "ship"), (NESTED, "Bill", "bill")];
+    let mut state = flat(root, "parcels", "shipping");
+    let ship: &[_] = &[
+        (MAPPING, "InboxMapping", "0"),
+        (TABLES, "InboxTables1A1A1A1A", "a"),
+        (FUNCTION, "InboxPrune2A2A2A2A", "prune-fn"),
+    ];
+    let bill: &[_] = &[
+        (MAPPING, "InboxMapping", "1"),
+        (TABLES, "InboxTables1A1A1A1A", "b"),
+        (FUNCTION, "InboxPrune2A2A2A2A", "prune-two-fn"),
+    ];
+    for (name, resources) in [("ship", ship), ("bill", bill)] {
+        state.stacks.entry(name).or_default().resources = resources;
+    }
+    state.mappings.push(["bill-fn", "bills", "Enabled"]);
+    state.variables.insert("bill-fn", inbox_variables());
+    state
+        .variables
+        .insert("prune-two-fn", prune_variables("billing"));
+    let account = Account::new(state).await;
+    account.run("pause --stack shop --consumer billing").good();
+    assert_eq!(states(&account), ["Enabled", "Disabled"]);
 }
 
 #[tokio::test]
@@ -317,6 +395,7 @@ fn without_a_stack_the_options_are_required() {
     for line in [
         "redrive --dry-run",
         "release",
+        "discard 7",
         "verify",
         "forget order-7",
         "parked drop --all",

@@ -11,6 +11,7 @@ use wiremock::matchers::any;
 use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
 pub(crate) const FUNCTION: &str = "AWS::Lambda::Function";
+pub(crate) const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
 pub(crate) const NESTED: &str = "AWS::CloudFormation::Stack";
 pub(crate) const TABLES: &str = "Custom::LambdaInboxTables";
 
@@ -38,6 +39,8 @@ pub(crate) struct State {
     pub(crate) invoked: Vec<(String, Value)>,
     /// The name of each queue from which messages were requested.
     pub(crate) received_from: Vec<String>,
+    /// The number of available messages in each queue that has any.
+    pub(crate) counts: Pairs,
     pub(crate) throttled_requests: u32,
     /// The text in the path or the SQS action of the requests that are denied.
     pub(crate) denied: Option<&'static str>,
@@ -211,11 +214,11 @@ impl State {
                 "kind": "failed", "count": 1, "scopes": {}, "message_ids": [],
                 "reason": "run `inboxctl calls accept 7` or `inboxctl reopen 2026-03-31`",
             }] },
-            "relay": { "sent": 0, "failed": 1, "parked": 0, "all_parked": 0, "oldest_seconds": 0 },
+            "relay": { "sent": 0, "failed": 1, "parked": 0, "all_parked": 0, "oldest_seconds": 3600 },
         })
     }
 
-    /// Every queue is empty, and has a DLQ whose name is its own after `dead-`.
+    /// No queue returns a message, and each has a DLQ whose name is its own after `dead-`.
     fn sqs(&mut self, action: &str, body: &Value, url: &str) -> Value {
         let queue = body["QueueName"].as_str().or(body["QueueUrl"].as_str());
         let name = queue.unwrap_or_default().rsplit('/').next().unwrap();
@@ -224,6 +227,9 @@ impl State {
         }
         let mut attributes =
             json!({ "MessageRetentionPeriod": "1209600", "VisibilityTimeout": "300" });
+        if let Some((_, count)) = self.counts.iter().find(|(queue, _)| *queue == name) {
+            attributes["ApproximateNumberOfMessages"] = (*count).into();
+        }
         if !name.starts_with("dead-") {
             let policy = json!({ "deadLetterTargetArn": arn("sqs", &format!("dead-{name}")), "maxReceiveCount": 1000 });
             attributes["RedrivePolicy"] = policy.to_string().into();

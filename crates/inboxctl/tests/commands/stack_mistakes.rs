@@ -3,7 +3,7 @@
 use crate::stack::{
     ROOT_TEMPLATE, added, flat, inbox_variables, prune_variables, states, without_operate,
 };
-use crate::stack_account::{Account, FUNCTION, State, TABLES, arn};
+use crate::stack_account::{Account, FUNCTION, MAPPING, State, TABLES, arn};
 use serde_json::json;
 
 /// The root template, whose consumer name only the database knows.
@@ -106,9 +106,12 @@ async fn a_consumer_that_only_shares_the_prune_function_has_no_mapping() {
 }
 
 #[tokio::test]
-async fn a_function_with_a_construct_for_each_queue_is_one_consumer() {
+async fn a_function_with_a_construct_for_each_queue_is_one_consumer_unless_their_databases_differ()
+{
     let resources = &[
         (FUNCTION, "Ship0A0A0A0A", "ship-fn"),
+        (MAPPING, "OneMapping", "0"),
+        (MAPPING, "TwoMapping", "1"),
         (TABLES, "OneTables1A1A1A1A", "a"),
         (FUNCTION, "OnePrune2A2A2A2A", "prune-fn"),
         (TABLES, "TwoTables1B1B1B1B", "b"),
@@ -121,32 +124,38 @@ async fn a_function_with_a_construct_for_each_queue_is_one_consumer() {
         .variables
         .insert("prune-two-fn", prune_variables("shipping"));
     state.stacks.get_mut("shop").unwrap().template = json!({ "Resources": {
-        "Ship0A0A0A0A": { "DependsOn": ["OneTables1A1A1A1A", "TwoTables1B1B1B1B"] },
+        "OneMapping": { "DependsOn": ["OneTables1A1A1A1A"] },
+        "TwoMapping": { "DependsOn": ["TwoTables1B1B1B1B"] },
         "OneTables1A1A1A1A": { "Type": TABLES },
         "TwoTables1B1B1B1B": { "Type": TABLES },
     }});
     let account = Account::new(state).await;
     account.run("causes --stack shop").good();
     let names = account
-        .run("env --stack shop --queue letters --json")
+        .run("env --stack shop --queue parcels --json")
         .json();
     assert_eq!(names["ConsumerName"], "shipping");
     assert_eq!(names["OperateFunctionName"], "operate-fn");
+
+    account.state().variables.get_mut("prune-fn").unwrap()["LAMBDA_INBOX_DB_HOST"] = json!("other");
+    let said = account.run("causes --stack shop").failed(3);
+    assert!(said.contains("has several inboxes"), "{said}");
+    let names = account
+        .run("env --stack shop --queue parcels --json")
+        .json();
+    assert_eq!(names["OperateFunctionName"], json!(null));
 }
 
 #[tokio::test]
 async fn without_the_database_pause_and_resume_name_the_function() {
     let mut state = root();
     state.denied = Some("invocations");
-    // The operate function's queue, which wakes up the relay, is no consumer.
-    state.mappings.push(["operate-fn", "wake", "Enabled"]);
-    state.variables.insert("operate-fn", inbox_variables());
     let account = Account::new(state).await;
     let said = account.run("pause --stack shop --consumer billing").good();
     assert!(said.starts_with("the function ship-fn is paused"), "{said}");
-    assert_eq!(states(&account), ["Disabled", "Enabled"]);
+    assert_eq!(states(&account), ["Disabled"]);
     account.run("resume --stack shop").good();
-    assert_eq!(states(&account), ["Enabled"; 2]);
+    assert_eq!(states(&account), ["Enabled"]);
 }
 
 #[tokio::test]
@@ -160,10 +169,28 @@ async fn one_of_several_unnamed_consumers_is_paused_by_its_function() {
         .run("pause --stack shop --consumer billing")
         .failed(3);
     assert!(said.contains("--consumer-function"), "{said}");
+    let said = account.run("ui --stack shop --consumer billing").failed(3);
+    assert!(said.contains("several consumers"), "{said}");
     account
         .run("pause --stack shop --consumer-function bill-fn")
         .good();
     assert_eq!(states(&account), ["Enabled", "Disabled"]);
+}
+
+#[tokio::test]
+async fn a_mistyped_name_does_not_pause_the_consumer_whose_name_is_unknown() {
+    let mut state = added();
+    let variables = json!({ "LAMBDA_INBOX_DYNAMODB_TABLE": "keys" });
+    state.variables.insert("thumbnail-fn", variables);
+    let account = Account::new(state).await;
+    let said = account
+        .run("pause --stack shop --consumer biling")
+        .failed(3);
+    assert!(said.contains("cannot confirm that biling"), "{said}");
+    assert!(!states(&account).contains(&"Disabled"));
+    account
+        .run("redrive --stack shop --consumer thumbnails --to pictures --dry-run")
+        .good();
 }
 
 #[tokio::test]

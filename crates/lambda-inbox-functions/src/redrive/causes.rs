@@ -35,6 +35,9 @@ pub struct Cause {
     /// as `{401|503}`, or as `…` if it has many values.
     pub reason: String,
     pub count: u64,
+    /// The number of messages of each consumer. A dry run leaves it empty, because it has only one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub consumers: BTreeMap<String, u64>,
     /// The number of messages in each key scope.
     pub scopes: BTreeMap<String, u64>,
     /// The number of messages in each FIFO message group.
@@ -53,6 +56,7 @@ pub struct Cause {
 /// What is remembered about a message.
 struct Entry {
     id: String,
+    consumer: Option<String>,
     group: Option<String>,
     failure: Option<LastFailure>,
     /// The number of similar messages that have no entry, and are counted with this message.
@@ -81,6 +85,7 @@ impl Causes {
         let entries = self.0.entry(kind).or_default();
         entries.push(Entry {
             id,
+            consumer: None,
             group,
             failure,
             unlisted: 0,
@@ -98,6 +103,7 @@ impl Causes {
         }
         let entries = messages.iter().map(|message| Entry {
             id: message.failure.transport_message_id.clone(),
+            consumer: Some(message.consumer.clone()),
             group: message.group_id.clone(),
             failure: Some(message.failure.clone()),
             unlisted: unlisted.remove(&message.pattern).unwrap_or_default(),
@@ -148,6 +154,9 @@ impl Cause {
         for entry in entries {
             cause.count += 1 + entry.unlisted;
             cause.message_ids.push(entry.id.clone());
+            if let Some(consumer) = &entry.consumer {
+                *cause.consumers.entry(consumer.clone()).or_default() += 1;
+            }
             if let Some(group) = &entry.group {
                 *cause.groups.entry(group.clone()).or_default() += 1;
             }
@@ -173,7 +182,9 @@ impl CauseKind {
     fn description(self) -> &'static str {
         match self {
             Self::Failed => "failed",
-            Self::Processed => "already processed",
+            Self::Processed => {
+                "already processed: a redrive either deletes them, or sends them back for the consumer to skip"
+            }
             Self::NoRecordedFailure => {
                 "no recorded failure: the failure log is disabled (set LAMBDA_INBOX_FAILURE_LOG=on in the \
                  consumer), the function crashed, timed out, was throttled or could not reach the database, \

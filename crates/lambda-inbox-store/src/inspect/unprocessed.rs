@@ -36,6 +36,8 @@ pub struct UnprocessedMessage {
     /// The last failure. Its `first_at` is the message's first failure with any error, and its
     /// `last_at` is the last failure of any message with the same pattern.
     pub failure: LastFailure,
+    /// The consumer in which the message has failed.
+    pub consumer: String,
     /// The message group, if the message is from a FIFO queue.
     pub group_id: Option<String>,
     /// A hash of the outcome and the error, apart from its words that have a digit.
@@ -115,7 +117,8 @@ fn messages_sql(schema: &Schema) -> String {
 /// Returns a query for the JSON array of the listed messages.
 fn list_sql(schema: &Schema) -> String {
     format!(
-        "SELECT coalesce(json_agg(json_build_object('group_id', group_id, 'pattern', pattern, 'pattern_count', pattern_count, \
+        "SELECT coalesce(json_agg(json_build_object('consumer', consumer, 'group_id', group_id, \
+           'pattern', pattern, 'pattern_count', pattern_count, \
            'failure', json_build_object('transport_message_id', coalesce(transport_message_id, ''), 'source', source, \
              'message_id', message_id, 'outcome', outcome, 'error', left(error, 500), 'first_at', {}, 'last_at', {})) \
            ORDER BY turn, pattern_count DESC, first_at), '[]') \

@@ -50,14 +50,8 @@ pub(super) fn print_text(common: &Common, report: &Redriven, can_read_keys: bool
         print!("\n");
     }
     let (sent_label, deleted_label) = match report.dry_run {
-        true => (
-            "would be redriven",
-            "would be deleted, because they were already processed",
-        ),
-        false => (
-            "redriven",
-            "were deleted, because they were already processed",
-        ),
+        true => ("would be redriven", "would be deleted as duplicates"),
+        false => ("redriven", "were deleted as duplicates"),
     };
     // The real run also reaches the messages that a dry run could not read.
     let is_partial = report.dry_run && (report.unseen > 0 || !report.finished);
@@ -125,6 +119,7 @@ pub(crate) fn print_cause(common: &Common, cause: &Cause, counts_max: usize) {
         false => reason,
     };
     println!("{:>6} {}", cause.count, escape_for_terminal(&title));
+    print_counts("consumers", &cause.consumers, counts_max);
     if cause.scopes.keys().any(|scope| scope != DEFAULT_SCOPE) {
         print_counts("scopes", &cause.scopes, counts_max);
     }

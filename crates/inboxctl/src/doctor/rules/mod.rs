@@ -233,7 +233,8 @@ fn mapping_disabled(mapping: &Mapping) -> Option<Finding> {
         location: mapping.declaration.locate("Enabled"),
         seen,
         why:
-            "Nothing reads the queue, and SQS deletes its messages when the retention period ends."
+            "Nothing reads the queue, and SQS deletes its messages when the retention period ends. \
+             If the consumer was paused for a repair, finish that before you enable the mapping."
                 .to_owned(),
         fix: match mapping.fix_target == FixTarget::SqsSubscription {
             true => "Remove Enabled from SqsSubscription.".to_owned(),

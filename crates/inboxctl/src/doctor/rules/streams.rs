@@ -82,7 +82,8 @@ fn broker_not_checked(mapping: &StreamMapping) -> Option<String> {
 fn mapping_disabled(mapping: &StreamMapping) -> Option<Finding> {
     let texts = [
         "The mapping is disabled.",
-        "Nothing reads the source. Records that expire meanwhile are lost.",
+        "Nothing reads the source. Records that expire meanwhile are lost. If the consumer was paused \
+         for a repair, finish that before you enable the mapping.",
         &mapping.common.fix_target.snippet(&ENABLE, ""),
     ];
     (!mapping.common.is_enabled?)

@@ -6,7 +6,8 @@ import { grouped } from './words.mjs';
  * @typedef {{exactly?: number, at_least?: number, about?: number}} Count
  * @typedef {{first: number, seconds: number, count: number}} Bars
  * @typedef {{name: string, is_read_only: boolean, shows_body: boolean, with_queue: string[], with_function: string[],
- *   commands: Record<'calls' | 'parked' | 'relay', string>}} Setup `commands` have the options that reach this page's database.
+ *   may_have_other_queues: boolean, commands: Record<'calls' | 'parked' | 'relay', string>}} Setup
+ *   `commands` have the options that reach this page's database.
  * @typedef {{consumer: string, source: string, message_id: string, transport_message_id: string, sent_at: string?,
  *   processed_at: string, status: string, layout: string}} Key
  * @typedef {{consumer: string, source: string?, message_id: string?, transport_message_id: string?, outcome: string, error: string}} Failure
@@ -93,5 +94,6 @@ export const setup = {
   shows_body: false,
   with_queue: [],
   with_function: [],
+  may_have_other_queues: false,
   commands: { calls: '', parked: '', relay: '' },
 };

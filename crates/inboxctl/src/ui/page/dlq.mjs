@@ -32,7 +32,7 @@ export async function searchDlq(consumer, story) {
     const card = copies.length > 0 ? copiesCard(consumer, queue, copies, story) : mentionsCard(consumer, queue, matches, isProcessed);
     return { card, note: [unseen && quiet(unseen), error || null] };
   }
-  const absent = queue.dead ? `It is not in the DLQ of ${consumer}. ` : `The queue of ${consumer} has no DLQ. `;
+  const absent = queue.dead ? `It is not in the DLQ of ${consumer} (${queue.dead.name}). ` : `The queue of ${consumer} has no DLQ. `;
   const backlog = queue.waiting + queue.hidden;
   const mayWait = !isProcessed && backlog > 0 && `It may still be in the queue ${queue.name}, which has ${counted(backlog, 'message')}.`;
   return { note: quiet(unseen ? `${unseen}It is not among the others. ` : absent, mayWait) };

@@ -110,7 +110,7 @@ async function deadLetters(consumer, queue) {
   /** @type {{letters: Letter[], read: number}} */
   const { letters, read } = dead.count > 0 ? await ask({ letters: { consumer } }) : { letters: [], read: 0 };
   const isAll = read >= dead.count;
-  if (isAll && letters.length === 0) return card('good', sign('good'), `${consumer} has no DLQ messages.`);
+  if (isAll && letters.length === 0) return card('good', sign('good'), `${consumer} has no DLQ messages in `, code(dead.name), '.');
   /** @type {(Failure & {last_at: string})[] | Error} */
   const failures = await tryToAsk({ overview: { last_failures: letters.map((it) => it.message_id) } });
   const noReason = failures instanceof Error ? 'the reason could not be read' : 'the reason is not in the failure log';

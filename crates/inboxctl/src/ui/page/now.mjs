@@ -152,7 +152,7 @@ function tiles({ status, queues, parked, report, checkedAt = 0 }) {
   const dead = new Map(answered.flatMap((it) => (it.dead ? [[it.dead.name, it.dead.count]] : [])));
   const letters = sum([...dead.values()]);
   const isDeadKnown = dead.size > 0 && answered.length === setup.with_queue.length;
-  const isDeadPartial = letters === 0 && status.consumers.some((it) => !setup.with_queue.includes(it.consumer));
+  const isDeadPartial = letters === 0 && (setup.may_have_other_queues || status.consumers.some((it) => !setup.with_queue.includes(it.consumer)));
   /** @type {(name: string, kind: string, meaning: string) => HTMLElement | false} */
   const records = (name, kind, meaning) => {
     const counts = parked instanceof Error ? [] : (parked?.counts.filter((it) => it.status === kind) ?? []);
