@@ -87,7 +87,8 @@ class Operate(Case):
         self.assertRegex(released, "(?s)groups: ann.*Moved to the DLQ.*example: p-1")
         self.assertEqual((query("SELECT id FROM payment"), self.fifo_settings()["receives"]), ([("p-2",)], 1000))
         self.assertRegex(engineer.run("inboxctl status"), r"enabled +0 +0 +1 ")
-        engineer.run(re.findall("inboxctl discard .*", released)[0].strip() + " --yes")
+        message_id = re.findall(r"MessageId ([0-9a-f-]+)", released)[-1]
+        engineer.run(marked("fifo-discard"), {"MESSAGE_ID": f"{message_id} --yes"})
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
 
     def leave_a_backlog_as_an_outage_does(self) -> list[str]:
@@ -206,7 +207,7 @@ class Operate(Case):
         self.assertIn("Outbox: 1 to send", engineer.run(marked("outbox-status")))
         receipts = aws("sqs").create_queue(QueueName=name)["QueueUrl"]
         engineer.run(marked("outbox-retry"))
-        self.assertIn("1 sent", engineer.run(marked("outbox-relay")))
+        self.invoke(prune, {"relay": {}})
         self.assertNotIn("Outbox", engineer.run(marked("outbox-status")))
         self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
 

@@ -104,6 +104,8 @@ async fn a_fixed_cause_needs_no_command_and_only_the_released_group_is_overtaken
     );
 
     let (_, discard) = moved.trim().split_once("inboxctl ").expect(moved);
+    let (_, id) = moved.split_once("(MessageId ").expect(moved);
+    let discard = discard.replace("MESSAGE_ID", &id[..36]);
     let discard = Vec::from_iter(discard.split(' '));
     let variables = [("DATABASE_URL", url.as_str())];
     for (more, code) in [(&["mistyped", "--yes"][..], 3), (&[], 3), (&["--yes"], 0)] {

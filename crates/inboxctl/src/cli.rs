@@ -28,7 +28,7 @@ use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, Reopen};
 
 const HELP: &str = "To work on a deployment, pass --stack NAME or set LAMBDA_INBOX_STACK. In a generated Terraform project, run eval \"$(terraform output -raw on_call)\" instead. Commands then find the consumer, its queues and its functions, and --consumer chooses among several consumers. --stack overrides DATABASE_URL and the other database variables, but with LAMBDA_INBOX_STACK they are an error. Besides a command's own permissions, this needs:
   cloudformation  DescribeStacks and ListStackResources, also on nested stacks, and
-                  GetTemplate if a CDK stack has several consumers
+                  GetTemplate if a CDK stack has several inbox constructs
   lambda          ListEventSourceMappings on *, GetFunctionConfiguration on the stack's
                   functions, and InvokeFunction on its operate, migrate or prune function
   sqs             GetQueueUrl and GetQueueAttributes
@@ -261,7 +261,7 @@ pub(crate) enum Command {
     },
     /// Send the pending outbox messages now
     #[command(
-        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count, except with a stack whose prune function sends the outbox. The command then runs that function, and fails if an earlier message is still unsent.\n\nExample:\n  inboxctl relay --stack payments"
+        after_help = "The exit code is 3 if a send fails. Messages whose retry is not due yet do not count.\n\nExample:\n  inboxctl relay --stack payments"
     )]
     Relay,
     /// List, retry or skip the messages that the outbox could not send

@@ -68,7 +68,7 @@ impl Command {
             Self::Prune { command, yes } => prune::run(common, command, yes).await,
             Self::Migrate { print: true, .. } => migrate::print_script(common),
             Self::Migrate { command, yes, .. } => migrate::run(common, command, yes).await,
-            Self::Relay => outbox::relay(common, stack).await,
+            Self::Relay => outbox::relay(common).await,
             Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
             Self::Parked { command, yes } => parked::run(common, command, yes).await,
             Self::Calls { command, yes } => calls::run(common, command, yes).await,

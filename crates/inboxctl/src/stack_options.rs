@@ -93,7 +93,7 @@ fn check_database_variables(stack: &Stack, common: &Common) -> Result<(), Error>
 /// Narrows the stack to the consumer, queue and function that the options name. A queue's name is
 /// replaced with its ARN, because the queue may be in another account.
 async fn narrow(stack: &mut Stack, common: &Common, command: &mut Command) -> Result<(), Error> {
-    let changes_a_source = matches!(
+    let changes_queue_or_mapping = matches!(
         command,
         Command::Pause(_)
             | Command::Resume(_)
@@ -122,7 +122,7 @@ async fn narrow(stack: &mut Stack, common: &Common, command: &mut Command) -> Re
     if let Some(name) = consumer {
         stack.choose_consumer(
             name,
-            changes_a_source && queue.is_none() && function.is_none(),
+            changes_queue_or_mapping && queue.is_none() && function.is_none(),
         )?;
     }
     if let Some(queue) = queue {
@@ -197,11 +197,16 @@ fn choose_function(stack: &Stack, command: &Command) -> Result<Option<String>, E
         Command::Redrive { .. } if !is_on_postgres => return Ok(None),
         _ => {}
     }
-    let functions = stack.inbox_functions()?;
+    let functions = match stack.inbox_functions() {
+        Err(error) if matches!(command, Command::Status { .. }) => {
+            eprintln!("note: the database is not read: {error}");
+            return Ok(None);
+        }
+        functions => functions?,
+    };
     let (role, function) = match command {
         Command::Migrate { .. } => ("migrate", functions.migrate),
         Command::Prune { .. } => ("prune", functions.prune),
-        Command::Relay if functions.lists_by_name() => ("prune", functions.prune),
         _ => ("operate", functions.operate),
     };
     if function.is_some() || !is_on_postgres {

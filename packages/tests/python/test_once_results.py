@@ -162,7 +162,7 @@ class Results(Calling):
 
             for id, result in ("a", None), ("b", False):
                 run_as_own_check(id, raising(TimeoutError()))
-                self.assert_ends(run_as_own_check(id, raising(NotDone())), "failed", "is the call itself")
+                self.assert_ends(run_as_own_check(id, raising(NotDone())), "failed", "the service refused it")
                 self.assert_ends(run_as_own_check(id, returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
                 self.assertIsNone(self.stored()[id])
                 self.assert_ends(run_as_own_check(id, returning(result)), "processed")

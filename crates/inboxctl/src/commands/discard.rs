@@ -1,6 +1,6 @@
 //! `inboxctl discard`: deletes messages that can never succeed from the DLQ.
 
-use super::dlq::{print_in_full, read_dlq, scan_of};
+use super::dlq::{dry_run_of, print_in_full, read_dlq};
 use super::redrive::run_until_done;
 use crate::call::{Common, Error};
 use crate::print::{self, escape_for_terminal, pluralize};
@@ -44,7 +44,7 @@ impl Discard {
     pub(crate) async fn run(self, common: &Common) -> Result<ExitCode, Error> {
         let no_dlq = format!("{} has no dead-letter queue", self.queue);
         let dlq = dead_letter_queue(&self.queue).await?.ok_or(no_dlq)?;
-        let mut scan = scan_of(dlq, queue_url(&self.queue).await?, &self.consumer);
+        let mut scan = dry_run_of(dlq, queue_url(&self.queue).await?, &self.consumer);
         let ids = HashSet::from_iter(self.message_ids.iter().cloned());
         let count = ids.len() as u64;
         scan.only = Some(ids);
@@ -54,8 +54,9 @@ impl Discard {
         let is_found = |id: &String| causes.iter().any(|cause| cause.message_ids.contains(id));
         if let Some(id) = self.message_ids.iter().find(|id| !is_found(id)) {
             return Err(format!(
-                "nothing was deleted, because the DLQ did not return a message of this queue with \
-                 the MessageId {}: take the ids from `inboxctl redrive --dry-run --json`",
+                "nothing was deleted, because the MessageId {} was not found in the DLQ; it may be in \
+                 flight, or behind ten messages of its group. `inboxctl redrive --dry-run --json` \
+                 lists the ids",
                 escape_for_terminal(id)
             )
             .into());

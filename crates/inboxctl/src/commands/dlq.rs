@@ -7,7 +7,7 @@ use crate::progress::Progress;
 use lambda_inbox_functions::redrive::{Cause, KeyKind, KeyStore, Redrive};
 
 /// Returns a dry run over all messages in the DLQ. The queues are given by URL or ARN.
-pub(super) fn scan_of(dlq: String, queue: String, consumer: &str) -> Redrive {
+pub(super) fn dry_run_of(dlq: String, queue: String, consumer: &str) -> Redrive {
     Redrive {
         from: dlq,
         to: queue,

@@ -1,13 +1,11 @@
 //! `inboxctl relay` and `inboxctl outbox`: send pending outbox messages, and list, retry or skip
 //! those that could not be sent.
 
-use crate::call::{Call, Common, EXIT_FAILURE, Error, FunctionKind};
+use crate::call::{Common, EXIT_FAILURE, Error};
 use crate::print;
 use crate::progress::Progress;
 use crate::prompt::ask;
-use crate::stack::Stack;
 use lambda_inbox_functions::{OutboxAnswer, OutboxCommand, Relay};
-use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -19,12 +17,7 @@ const FULL_RUN_THRESHOLD: Duration = Duration::from_secs(40);
 const LIST_LIMIT: usize = 100;
 
 /// Sends the outbox messages that are due. Repeats the run if it may have hit its time limit.
-pub(crate) async fn relay(common: &Common, stack: Option<&Stack>) -> Result<ExitCode, Error> {
-    if let Some(stack) = stack.filter(|_| common.is_function_from_stack)
-        && stack.inbox_functions()?.lists_by_name()
-    {
-        return relay_in_prune_function(common).await;
-    }
+pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
     let progress = Progress::new("sending");
     let mut sent = 0;
     let mut has_failed = false;
@@ -59,48 +52,6 @@ pub(crate) async fn relay(common: &Common, stack: Option<&Stack>) -> Result<Exit
         println!("{parked} will not be retried automatically: see `{outbox}`.");
     }
     Ok(code)
-}
-
-/// The event that the relay's schedule sends to a prune function.
-#[derive(Serialize)]
-struct ScheduledRelay {
-    relay: Relay,
-}
-
-/// The fields that the prune functions of all three languages return.
-#[derive(Deserialize)]
-struct ScheduledRelayAnswer {
-    #[serde(alias = "outbox")]
-    relay: Backlog,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Backlog {
-    sent: u64,
-    oldest_seconds: f64,
-}
-
-impl Call for ScheduledRelay {
-    const FUNCTION: FunctionKind = FunctionKind::Prune;
-    type Response = ScheduledRelayAnswer;
-}
-
-/// If a stack's prune function lists its consumers, that function sends the outbox, and the operate
-/// function has no permission to.
-async fn relay_in_prune_function(common: &Common) -> Result<ExitCode, Error> {
-    let started_at = Instant::now();
-    let answer = common
-        .call(&ScheduledRelay { relay: Relay {} })
-        .await?
-        .relay;
-    match common.json {
-        true => print::json(&answer)?,
-        false => println!("{} sent.", answer.sent),
-    }
-    match answer.oldest_seconds > started_at.elapsed().as_secs_f64() {
-        true => Err("some messages are still unsent: see `inboxctl outbox`".into()),
-        false => Ok(ExitCode::SUCCESS),
-    }
 }
 
 pub(crate) const HELP: &str =

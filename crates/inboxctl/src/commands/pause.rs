@@ -25,7 +25,7 @@ You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and t
 Example:
   inboxctl pause --stack payments";
 
-pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, newer ones would overtake them, so the command warns, and needs a confirmation or --yes even in a script.
+pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, newer ones would overtake them, so the command warns and asks first. In a script, pass --yes.
 
 You need the same permissions as for `inboxctl pause`.
 
@@ -68,8 +68,8 @@ impl PauseOptions {
         let verb = if enable { "Resume" } else { "Pause" };
         let question = format!("{verb} {consumer}, which reads {sources}?");
         let may_overtake = enable && warn_about_fifo_dlqs(stack).await;
-        let needs_no_answer = self.yes || !(stdin().is_terminal() || may_overtake);
-        if !ask(&question, needs_no_answer)? {
+        let skips_prompt = self.yes || !(stdin().is_terminal() || may_overtake);
+        if !ask(&question, skips_prompt)? {
             return Ok(ExitCode::SUCCESS);
         }
         set_all_enabled(stack, enable).await?;

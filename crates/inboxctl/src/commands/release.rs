@@ -4,7 +4,7 @@
 //! each blocked message has been due for another delivery.
 
 use super::causes::{print_gaps, read_causes};
-use super::dlq::{can_read_log, print_in_full, read_dlq, scan_of};
+use super::dlq::{can_read_log, dry_run_of, print_in_full, read_dlq};
 use crate::call::{Common, Error, region};
 use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print::{self, shell_quote_if_needed};
@@ -81,7 +81,7 @@ impl Release {
         let visibility = attributes.visibility_timeout.unwrap_or_default();
         let wait = visibility + PROPAGATION;
 
-        let mut scan = scan_of(dlq.arn(), queue.url.clone(), &self.consumer);
+        let mut scan = dry_run_of(dlq.arn(), queue.url.clone(), &self.consumer);
         let earlier = read_dlq(common, &scan).await?;
         let unread_earlier = earlier.iter().find(|cause| is_unread(cause));
         let unread_earlier = unread_earlier.map_or(0, |cause| cause.count);
@@ -162,21 +162,12 @@ impl Release {
         }
         println!("Moved to the DLQ:");
         print_in_full(common, causes);
-        // Messages that only moved with a failed one can still be redriven.
-        let failed = causes
-            .iter()
-            .filter(|cause| cause.kind == CauseKind::Failed);
-        let ids = failed.flat_map(|cause| &cause.message_ids);
-        let mut ids = Vec::from_iter(ids.map(|id| shell_quote_if_needed(id))).join(" ");
-        if ids.is_empty() {
-            ids.push_str("MESSAGE_ID");
-        }
         let [consumer, queue] = [&self.consumer, &self.queue].map(|it| shell_quote_if_needed(it));
         let discard = common.with_function("inboxctl discard");
         println!(
-            "Their groups continue without them, so correct those groups' data. A message that \
-             still fails would block its group again after a redrive, so delete it:\n  \
-             {discard} --consumer {consumer} --queue {queue} {ids}"
+            "Their groups continue without them, so correct those groups' data. Redrive any message \
+             whose cause you have fixed. One that can never succeed would block its group again, so \
+             delete it:\n  {discard} --consumer {consumer} --queue {queue} MESSAGE_ID"
         );
         Ok(())
     }

@@ -144,7 +144,7 @@ impl Declared {
                 })
             };
             let mut tables = all_tables.iter().map(|tables| tables.logical_id.as_str());
-            // A mapping can also depend on other constructs, which leaves its own unknown.
+            // If the mapping depends on several constructs, we can't tell which is its own.
             let own = tables.find(|tables| depends_on(tables));
             let own = own.filter(|_| !tables.any(depends_on));
             if let Some(prune) = own.and_then(|tables| sibling(stack, tables, "Prune")) {

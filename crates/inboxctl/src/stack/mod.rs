@@ -80,7 +80,7 @@ impl InboxFunctions {
         self.consumers.iter().any(|listed| listed == consumer)
     }
 
-    pub(crate) fn lists_by_name(&self) -> bool {
+    fn lists_by_name(&self) -> bool {
         !self.consumers.is_empty() && !self.lists("*")
     }
 }
@@ -151,16 +151,12 @@ impl Stack {
             None if self.distinct(ConsumerMapping::label).len() > 1 => {
                 Err(self.several_consumers())
             }
-            None => {
-                let operate = self.inbox_functions.iter().flat_map(|it| &it.operate);
-                let names = Vec::from_iter(operate.map(|arn| function_name(arn))).join(", ");
-                Err(format!(
-                    "the stack {} has several inboxes, so choose one by its queue, or with \
-                     --function. Its operate functions are [{names}]",
-                    self.name
-                )
-                .into())
-            }
+            None => Err(format!(
+                "the stack {} has several inboxes for this consumer, so pass the function of one \
+                 as --function; `inboxctl env --queue QUEUE` shows those of a queue",
+                self.name
+            )
+            .into()),
         }
     }
 

@@ -10,8 +10,8 @@ impl Stack {
     /// Keeps the mappings of this consumer, or else those that may be its own. None remains for a
     /// consumer in another stack, which shares this stack's prune function.
     ///
-    /// If the stack doesn't know the name, it may be mistyped. With `needs_certainty`, it then
-    /// chooses nothing among several functions.
+    /// If the stack doesn't know the name, it may be mistyped. With `needs_certainty`, this
+    /// then fails if the stack has several functions.
     pub(crate) fn choose_consumer(
         &mut self,
         name: &str,

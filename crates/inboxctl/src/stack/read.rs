@@ -48,6 +48,7 @@ impl Stack {
             )
             .into());
         }
+        share_inbox_functions(&mut mappings);
         infer_names_from_prune(&mut mappings);
         Ok(Self {
             name: declared.name,
@@ -136,6 +137,21 @@ fn read_store(function: &Function) -> StoreVariables {
         store.extend(entry(RETENTION));
     }
     store
+}
+
+/// Gives a mapping that no CDK construct has created the inbox of its function's other mappings.
+fn share_inbox_functions(mappings: &mut [ConsumerMapping]) {
+    let all = mappings.to_vec();
+    for mapping in mappings
+        .iter_mut()
+        .filter(|mapping| mapping.inbox_functions.is_none())
+    {
+        let siblings = all
+            .iter()
+            .filter(|other| other.function_name() == mapping.function_name());
+        let known = Vec::from_iter(siblings.flat_map(|other| &other.inbox_functions));
+        mapping.inbox_functions = InboxFunctions::one_of(&known).cloned();
+    }
 }
 
 /// Names each function that is the only consumer of a prune function with only one consumer name.

@@ -191,7 +191,6 @@ async fn each_command_runs_in_its_function_unless_one_is_passed() {
     for (line, function) in [
         ("migrate --yes", "migrate-fn"),
         ("prune --dry-run", "prune-fn"),
-        ("relay", "prune-fn"),
         ("status", "operate-fn"),
         ("forget order-7 --consumer billing", "operate-fn"),
         ("parked retry --all --consumer billing --yes", "operate-fn"),
@@ -201,15 +200,11 @@ async fn each_command_runs_in_its_function_unless_one_is_passed() {
         let invoked = account.state().invoked.pop();
         assert_eq!(invoked.expect(line).0, function);
     }
-    let advice = account.run("relay --stack shop").failed(3);
+    let advice = account.run("relay --stack shop").failed_text(3);
     assert!(
         advice.contains("`inboxctl --stack shop outbox`"),
         "{advice}"
     );
-    // A prune function for all consumers leaves the outbox to the operate function.
-    let account = Account::new(flat(ROOT_TEMPLATE, "parcels", "*")).await;
-    account.run("relay --stack shop").failed(3);
-    assert_eq!(account.state().invoked.pop().unwrap().0, "operate-fn");
 }
 
 #[tokio::test]
@@ -281,6 +276,8 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
     ];
     let mut state = flat(resources, "parcels", "shipping");
     state.mappings.push(["bill-fn", "bills", "Enabled"]);
+    // No construct has created this mapping.
+    state.mappings.push(["ship-fn", "letters", "Enabled"]);
     state.variables.insert("bill-fn", inbox_variables());
     state
         .variables
@@ -297,6 +294,11 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
         .json();
     assert_eq!(names["ConsumerFunctionName"], "bill-fn");
     assert_eq!(names["PruneFunctionName"], "prune-two-fn");
+    let names = account
+        .run("env --stack shop --queue letters --json")
+        .json();
+    assert_eq!(names["ConsumerName"], "shipping");
+    assert!(account.run("status --stack shop").good().contains("bills"));
     account.run("prune --stack shop --consumer shipping --dry-run");
     let (function, event) = account.state().invoked.pop().unwrap();
     assert_eq!((&*function, event.get("consumers")), ("prune-fn", None));

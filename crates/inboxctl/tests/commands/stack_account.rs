@@ -214,7 +214,7 @@ impl State {
                 "kind": "failed", "count": 1, "scopes": {}, "message_ids": [],
                 "reason": "run `inboxctl calls accept 7` or `inboxctl reopen 2026-03-31`",
             }] },
-            "relay": { "sent": 0, "failed": 1, "parked": 0, "all_parked": 0, "oldest_seconds": 3600 },
+            "relay": { "sent": 0, "failed": 1, "parked": 0, "all_parked": 0, "oldest_seconds": 0 },
         })
     }
 

@@ -78,8 +78,8 @@ impl CallError {
     pub(super) fn into_check_error(self, name: &str, id: Option<&str>) -> OnceError {
         let problem = match self.is_not_done {
             true => {
-                "could not connect, so the outcome stays unknown until the next check. Only if its \
-                 search did succeed, give not_done a text"
+                "could not connect, so the outcome stays unknown until the next check. If the \
+                 search worked and found nothing, pass not_done a message instead of the error"
             }
             false => "failed",
         };

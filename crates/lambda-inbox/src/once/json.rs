@@ -68,8 +68,8 @@ impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
 
     /// Like [`Once::check`](super::Once::check). The check fails if it returns an empty list or map,
     /// `None` or `false`, because a search that found nothing must return [`CallError::not_done`].
-    /// A wrapper such as `{"data": []}` counts as a result, so if the call is its own check, return
-    /// a struct instead of a `bool`.
+    /// A wrapper such as `{"data": []}` counts as a result. So a call that is also its own check
+    /// must return a struct instead of a `bool`.
     pub fn check(mut self, check: impl Future<Output = Result<T, CallError>> + Send + 'a) -> Self {
         self.0.check = Some(Box::pin(async move {
             let found = check.await?;

@@ -314,7 +314,7 @@ async fn dynamodb_or_redis(common: &Common, consumer: &str) -> Result<Option<Key
 
 /// Repeats the redrive until the whole queue has been read, an error occurs, or no more progress is
 /// possible. Returns the last run's report, with `sent` and `booked` summed over all runs. `booked`
-/// counts the messages that were deleted because they had already been processed.
+/// counts the messages that were deleted, as duplicates or by `discard`.
 pub(crate) async fn run_until_done(
     input: &Redrive,
     keys: &KeyStore,

@@ -6,9 +6,10 @@ use crate::call::{Error, aws_config};
 use crate::print::table;
 use crate::stack::{ConsumerMapping, Stack, message_count, queue_attributes};
 use aws_sdk_lambda::Client;
+use lambda_inbox_connect::chain;
 use serde::Serialize;
 
-/// The counts are SQS's estimates, and `None` for other sources.
+/// The counts are SQS's estimates, and `None` for other sources or if they could not be read.
 #[derive(Serialize)]
 pub(super) struct MappingStatus {
     consumer: String,
@@ -44,15 +45,26 @@ async fn read_one(lambda: &Client, mapping: &ConsumerMapping) -> Result<MappingS
         in_flight: None,
         in_dlq: None,
     };
-    if mapping.reads_sqs() {
-        let queue = queue_attributes(mapping.source()).await?;
-        status.available = Some(queue.visible);
-        status.in_flight = Some(queue.hidden);
-        if let Some(dlq) = queue.dead_letter_queue {
-            status.in_dlq = Some(message_count(&dlq.arn()).await?);
-        }
+    if mapping.reads_sqs()
+        && let Err(error) = add_counts(&mut status, mapping.source()).await
+    {
+        eprintln!(
+            "note: the messages of {} could not be counted: {}",
+            status.source,
+            chain(&*error)
+        );
     }
     Ok(status)
+}
+
+async fn add_counts(status: &mut MappingStatus, queue: &str) -> Result<(), Error> {
+    let queue = queue_attributes(queue).await?;
+    status.available = Some(queue.visible);
+    status.in_flight = Some(queue.hidden);
+    if let Some(dlq) = queue.dead_letter_queue {
+        status.in_dlq = Some(message_count(&dlq.arn()).await?);
+    }
+    Ok(())
 }
 
 pub(super) fn format(statuses: &[MappingStatus]) -> String {

@@ -156,7 +156,7 @@ impl Calls {
                 }
                 CallState::Unknown { attempt, reason } => (attempt, reason),
             };
-            // A check changes nothing at the service, so the handler may be stopped during it.
+            // A check is safe to repeat, so the handler may be stopped during it.
             drop(running);
             if checked_attempt.is_some() {
                 let reason = format!(
