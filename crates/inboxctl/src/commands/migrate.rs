@@ -13,7 +13,7 @@ pub(crate) const HELP: &str =
 
 Each run transfers the inbox's tables, sequences and functions to the owner of the inbox table, so an administrator can also migrate, as a superuser or as a member of that role.
 
-The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, disable the event source mapping and try again, or see docs/upgrading-older-releases.md#migrations-that-block-other-sessions.
+The migration fails and changes nothing if it cannot get its locks within a few seconds, or takes over 30 seconds. In that case, run `inboxctl pause` and try again, or see docs/upgrading-older-releases.md#migrations-that-block-other-sessions.
 
 Examples:
   inboxctl migrate --stack payments
