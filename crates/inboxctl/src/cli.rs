@@ -179,7 +179,7 @@ pub(crate) enum Command {
         queue: Option<String>,
         #[arg(skip)]
         is_queue_from_stack: bool,
-        /// Also print the body of the DLQ message
+        /// Also print the body, if the message is in the DLQ. Reading its queue would use up its receives
         #[arg(long, requires = "queue")]
         show_body: bool,
     },

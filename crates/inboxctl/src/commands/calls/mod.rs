@@ -135,7 +135,8 @@ fn format_list(common: &Common, answer: &CallsAnswer, consumer: Option<&str>) ->
     }
     text.push('\n');
     if answer.calls.iter().any(|call| call.running_until.is_some()) {
-        text += "A call that may be running needs no action, and cannot be resolved yet.\n";
+        text += "A call that may be running cannot be resolved yet. Run this command again after the \
+                 time shown, and resolve the call if it is still listed.\n";
     }
     if answer
         .calls

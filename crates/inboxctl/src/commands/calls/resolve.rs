@@ -16,8 +16,9 @@ use uuid::Uuid;
 /// The prompt truncates a result to this many characters.
 const RESULT_CHARS_MAX: usize = 200;
 
-const REDRIVE_HINT: &str = "If the message is in the DLQ, redrive it with `inboxctl redrive`. If \
-    it is a parked record, run `inboxctl parked retry`.";
+const REDRIVE_HINT: &str = "A message that is still in its queue is retried automatically. If it \
+    is in the DLQ, redrive it with `inboxctl redrive`. If it is a parked record, run \
+    `inboxctl parked retry`.";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Resolution {

@@ -33,7 +33,7 @@ use uuid::Uuid;
 
 pub(crate) const HELP: &str = "Start with --dry-run, which groups the messages by the reason of their last failure. That needs LAMBDA_INBOX_FAILURE_LOG=on in the consumer. A dry run raises each message's receive count, and reads at most about 120,000 messages, because SQS allows no more in flight.
 
-Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
+Redriven messages carry their original MessageId, so nothing is processed twice. With a database, a processed message whose key is its MessageId is deleted. Other processed messages are sent back, and the consumer skips them. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
 
 A message is older than it appears if the SQS console redrove it, if it was sent again, or if an earlier redrive warned that it had no room for its send time. A FIFO queue also resets the age when a message moves to the DLQ. If such a message may be older than your keys, check your own tables first.
 
