@@ -131,7 +131,10 @@ impl World {
             // Otherwise failed sends wait for 30 s, and the letters of a killed redrive for five minutes.
             self.server_shim.advance(if paused > 0 { 30 } else { 0 })?;
             for pair in self.queues().pairs.values_mut() {
-                pair.dead.advance(Duration::from_secs(20));
+                // A running redrive would keep receiving the copies that it has hidden, and never end.
+                if !pair.is_redriven {
+                    pair.dead.advance(Duration::from_secs(20));
+                }
             }
             tokio::time::sleep(Duration::from_millis(250)).await;
         }

@@ -89,11 +89,13 @@ pub(crate) async fn redrive(world: Arc<World>, service: Service) -> Result<()> {
             false => PATIENCE,
         };
         let began = Instant::now();
+        world.queues().of(service)?.is_redriven = true;
         // A run may fail, because the database and SQS do. The timeout kills it.
         if let Ok(output) = timeout(patience, command.output()).await {
             output?;
             took = began.elapsed();
         }
+        world.queues().of(service)?.is_redriven = false;
         sleep(Duration::from_secs(1)).await;
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct Pair {
     pub(crate) unproven: HashSet<i64>,
     /// How many batches the program that polls has received.
     pub(crate) polled: u64,
+    /// Whether a redrive is reading the dead-letter queue.
+    pub(crate) is_redriven: bool,
 }
 
 pub(crate) struct Queues {
@@ -64,6 +66,7 @@ impl Queues {
                     seed.wrapping_sub(index),
                 ),
                 ids: Vec::new(),
+                is_redriven: false,
                 unproven: HashSet::new(),
                 polled: 0,
             };
