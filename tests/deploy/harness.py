@@ -167,7 +167,9 @@ class Case(unittest.TestCase):
         inboxctl = f"'{project.inboxctl}' --stack {project.name}"
         names = json.loads(project.run(f"{inboxctl} env --json 2>/dev/null"))
         outputs = {name: value for name, value in outputs_of(project.name).items() if name in names}
-        self.assertEqual({name: names[name] for name in outputs}, outputs)
+        for name, value in outputs.items():
+            # The emulator has two host names for its queues.
+            self.assertEqual(names[name].rpartition("/")[2], value.rpartition("/")[2], name)
         self.assertEqual(names["ConsumerFunctionName"], consumer_of(source_arn).rpartition(":")[2])
         self.assertTrue(names["ConsumerName"], names)
         if ":sqs:" in source_arn:
