@@ -148,7 +148,9 @@ async fn fill_in_options(
     match command {
         Command::Doctor(doctor) if doctor.functions.is_empty() => {
             doctor.functions = stack.distinct(|mapping| mapping.function.clone());
-            doctor.functions.extend(stack.inbox_functions()?.prune);
+            doctor
+                .functions
+                .extend(stack.inbox_functions().unwrap_or_default().prune);
         }
         Command::Verify(verify) => fill_in_verify(stack, verify)?,
         Command::Ui(ui) => fill_in_ui(stack, common, ui).await?,
@@ -299,7 +301,10 @@ fn fill_in_verify(stack: &Stack, verify: &mut Verify) -> Result<(), Error> {
         let mapping = stack.mappings.iter().find(|mapping| mapping.reads_sqs());
         verify.consumer_function = mapping.unwrap_or(first).function.clone();
     }
-    verify.prune = verify.prune.take().or(stack.inbox_functions()?.prune);
+    verify.prune = verify
+        .prune
+        .take()
+        .or(stack.inbox_functions().unwrap_or_default().prune);
     Ok(())
 }
 
@@ -334,7 +339,7 @@ async fn fill_in_ui(stack: &Stack, common: &Common, ui: &mut Ui) -> Result<(), E
 /// the prune functions in Node and Python reject that field.
 fn drop_redundant_consumers(stack: &Stack, command: &mut Overrides) -> Result<(), Error> {
     let mut request = json!(command);
-    if request["consumers"] == json!(stack.inbox_functions()?.consumers) {
+    if request["consumers"] == json!(stack.inbox_functions().unwrap_or_default().consumers) {
         request["consumers"] = json!([]);
         *command = serde_json::from_value(request)?;
     }

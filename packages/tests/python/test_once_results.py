@@ -87,7 +87,7 @@ class Results(Calling):
         def test(name):
             self.run_call(name, "stored", self.charge)
             self.run_call(name, "checked", raising(TimeoutError()))
-            for empty in None, set(), iter([1]), addinfourl(io.BytesIO(), {}, "", 404):
+            for empty in None, set(), iter([1]), OSError(), addinfourl(io.BytesIO(), {}, "", 404):
                 self.assert_ends(self.run_call(name, "checked", never, check=returning(empty), result=False), "failed", "raise NotDone")
             for id, call in ("new", returning("secret")), ("new", never), ("stored", never), ("checked", never):
                 seen = self.run_call(name, id, call, check=object, result=False)
@@ -166,7 +166,9 @@ class Results(Calling):
                 self.assert_ends(run_as_own_check(id, returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
                 self.assertIsNone(self.stored()[id])
                 self.assert_ends(run_as_own_check(id, returning(result)), "processed")
-            self.assertEqual(self.stored(), {"a": "null", "b": "false"})
+            run_as_own_check("c", raising(TimeoutError()))
+            self.run_call(name, "c", bytes, check=bytes, result=False)
+            self.assertEqual(self.stored(), {"a": "null", "b": "false", "c": ""})
 
         self.for_each(BOTH_KINDS, test)
 
