@@ -115,7 +115,11 @@ async fn without_dlq_mappings(stack: &Stack) -> Result<Stack, Error> {
 /// Warns if newer messages may overtake those in a FIFO queue's DLQ, and returns whether it did.
 async fn warn_about_fifo_dlqs(stack: &Stack) -> bool {
     let mut has_warned = false;
-    for mapping in stack.mappings.iter().filter(|it| it.reads_fifo_queue()) {
+    for mapping in stack
+        .mappings
+        .iter()
+        .filter(|mapping| mapping.reads_fifo_queue())
+    {
         let queue = mapping.source_name();
         let state = match count_in_dlq(mapping).await {
             Ok(0) => continue,

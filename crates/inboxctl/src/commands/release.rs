@@ -162,7 +162,8 @@ impl Release {
         }
         println!("Moved to the DLQ:");
         print_in_full(common, causes);
-        let [consumer, queue] = [&self.consumer, &self.queue].map(|it| shell_quote_if_needed(it));
+        let [consumer, queue] =
+            [&self.consumer, &self.queue].map(|name| shell_quote_if_needed(name));
         let discard = common.with_function("inboxctl discard");
         println!(
             "Their groups continue without them, so correct those groups' data. Redrive any message \
