@@ -185,7 +185,7 @@ async fn fill_in_options(
             discard.queue = queue(stack, "--queue").await?;
             discard.consumer = stack.consumer_name()?;
         }
-        Command::Prune { command, .. } => drop_redundant_consumers(stack, command)?,
+        Command::Prune { command, .. } => drop_redundant_consumers(stack, common, command)?,
         _ => {}
     }
     Ok(())
@@ -337,9 +337,15 @@ async fn fill_in_ui(stack: &Stack, common: &Common, ui: &mut Ui) -> Result<(), E
 
 /// Removes `--consumer` from the request if it only served to choose the prune function, because
 /// the prune functions in Node and Python reject that field.
-fn drop_redundant_consumers(stack: &Stack, command: &mut Overrides) -> Result<(), Error> {
+fn drop_redundant_consumers(
+    stack: &Stack,
+    common: &Common,
+    command: &mut Overrides,
+) -> Result<(), Error> {
+    let functions = stack.inbox_functions().unwrap_or_default();
+    let is_stacks_prune = common.function.is_none() || common.function == functions.prune;
     let mut request = json!(command);
-    if request["consumers"] == json!(stack.inbox_functions().unwrap_or_default().consumers) {
+    if is_stacks_prune && request["consumers"] == json!(functions.consumers) {
         request["consumers"] = json!([]);
         *command = serde_json::from_value(request)?;
     }

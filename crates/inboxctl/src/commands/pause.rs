@@ -20,12 +20,12 @@ pub(crate) const PAUSE_HELP: &str = "Disables all of the consumer's event source
 
 Invocations that have already started continue for up to the function's timeout, so wait until the printed time before you repair data. A deployment can enable the mappings again, and each Terraform apply does unless you set `mapping = { enabled = false }`.
 
-You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and the permissions for --stack in `inboxctl --help`. It is safe to run the command again.
+You need lambda:GetEventSourceMapping and lambda:UpdateEventSourceMapping, and the permissions for --stack in `inboxctl --help`. It is safe to run the command again. If the name that you pass as --consumer can't be confirmed, a script also needs --consumer-function or --yes.
 
 Example:
   inboxctl pause --stack payments";
 
-pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, newer ones would overtake them, so the command warns and asks first. In a script, pass --yes.
+pub(crate) const RESUME_HELP: &str = "Enables all of the consumer's event source mappings, even one that was disabled before the pause, and waits until Lambda reports them as enabled. A mapping for the consumer's own DLQ is left as it is. If a FIFO queue has messages in its DLQ, newer ones would overtake them, so the command warns and asks first. It also asks if the name that you pass as --consumer can't be confirmed. In a script, pass --yes.
 
 You need the same permissions as for `inboxctl pause`.
 
@@ -68,7 +68,12 @@ impl PauseOptions {
         let verb = if enable { "Resume" } else { "Pause" };
         let question = format!("{verb} {consumer}, which reads {sources}?");
         let may_overtake = enable && warn_about_fifo_dlqs(stack).await;
-        let skips_prompt = self.yes || !(stdin().is_terminal() || may_overtake);
+        // The name may be that of a consumer in another stack, which shares the prune function.
+        let is_name_unconfirmed = common.consumer.is_some()
+            && mapping.consumer.is_none()
+            && self.consumer_function.is_none();
+        let skips_prompt =
+            self.yes || !(stdin().is_terminal() || may_overtake || is_name_unconfirmed);
         if !ask(&question, skips_prompt)? {
             return Ok(ExitCode::SUCCESS);
         }

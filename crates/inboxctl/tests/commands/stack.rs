@@ -302,6 +302,9 @@ async fn each_construct_of_a_cdk_stack_has_its_own_functions() {
     account.run("prune --stack shop --consumer shipping --dry-run");
     let (function, event) = account.state().invoked.pop().unwrap();
     assert_eq!((&*function, event.get("consumers")), ("prune-fn", None));
+    account.run("prune --stack shop --consumer shipping --function shared-fn --dry-run");
+    let (_, event) = account.state().invoked.pop().unwrap();
+    assert_eq!(event["consumers"], json!(["shipping"]));
 }
 
 #[tokio::test]

@@ -151,7 +151,11 @@ async fn without_the_database_pause_and_resume_name_the_function() {
     let mut state = root();
     state.denied = Some("invocations");
     let account = Account::new(state).await;
-    let said = account.run("pause --stack shop --consumer billing").good();
+    let pause = "pause --stack shop --consumer billing";
+    let said = account.run(pause).failed(3);
+    assert!(said.contains("cannot confirm that billing"), "{said}");
+    assert_eq!(states(&account), ["Enabled"]);
+    let said = account.run(&format!("{pause} --yes")).good();
     assert!(said.starts_with("the function ship-fn is paused"), "{said}");
     assert_eq!(states(&account), ["Disabled"]);
     account.run("resume --stack shop").good();
