@@ -104,10 +104,15 @@ async fn a_fixed_cause_needs_no_command_and_only_the_released_group_is_overtaken
     );
 
     let (_, discard) = moved.trim().split_once("inboxctl ").expect(moved);
-    let (_, id) = moved.split_once("(MessageId ").expect(moved);
+    let (_, id) = moved.split_once("example: ").expect(moved);
     let discard = discard.replace("MESSAGE_ID", &id[..36]);
     let discard = Vec::from_iter(discard.split(' '));
     let variables = [("DATABASE_URL", url.as_str())];
+    for (variables, is_warned) in [(&variables[..], false), (&[], true)] {
+        let output = run_inboxctl(&discard, variables).await;
+        let warns = String::from_utf8_lossy(&output.stderr).contains("may have made a call");
+        assert_eq!(warns, is_warned, "{output:?}");
+    }
     for (more, code) in [(&["mistyped", "--yes"][..], 3), (&[], 3), (&["--yes"], 0)] {
         let output = run_inboxctl(&[&discard[..], more].concat(), &variables).await;
         assert_eq!(output.status.code(), Some(code), "{output:?}");

@@ -8,19 +8,24 @@ use crate::prompt::ask;
 use crate::stack::{dead_letter_queue, queue_url};
 use crate::{interrupt, unknown_calls};
 use clap::Args;
-use lambda_inbox_functions::redrive::{CauseKind, KeyStore};
+use lambda_inbox::address::name_of;
+use lambda_inbox_functions::redrive::{Cause, CauseKind, KeyStore};
 use serde_json::json;
 use std::collections::HashSet;
 use std::process::ExitCode;
 
+const MAY_HAVE_CALLED: &str = "warning: a message without a logged failure may have made a call, \
+    such as a charge, that `inboxctl explain MESSAGE_ID` does not show. If your key comes from the \
+    body or an attribute, first run that command with the key";
+
 /// Delete messages that can never succeed from the DLQ
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The command shows why the messages failed, and asks before it deletes them. If it can't find one of them, it deletes nothing. A dry run of `inboxctl redrive` shows a MessageId for each cause, and all of them with --json.
+    after_help = "The command shows why the messages failed, and asks before it deletes them. If it can't find one of them, it deletes nothing. To list the MessageIds in the DLQ, run `inboxctl redrive --dry-run --json`.
 
-A deleted message cannot be restored. Run `inboxctl explain MESSAGE_ID --show-body` first, to save its body and to see whether it has made a call, such as a charge, that you must record or undo.
+A deleted message cannot be restored. First run `inboxctl explain MESSAGE_ID --show-body` with the same --stack or --queue, to save its body and to see whether it has made a call, such as a charge, that you must record or undo. If that shows no failure, also run `inboxctl explain` with the key from the body.
 
-You need sqs:GetQueueAttributes on the queue, sqs:DeleteMessage on the DLQ, and the permissions of a dry run of `inboxctl redrive`.
+You need sqs:GetQueueAttributes on the queue, and the permissions on the DLQ that `inboxctl redrive --help` lists.
 
 Example:
   inboxctl discard --stack payments 5fea7756-0ea4-451a-a703-a558b933e274"
@@ -29,10 +34,10 @@ pub(crate) struct Discard {
     /// The SQS MessageIds of the messages
     #[arg(value_name = "MESSAGE_ID", required = true)]
     message_ids: Vec<String>,
-    /// The queue whose DLQ has the messages, by name, URL or ARN
+    /// The queue that the consumer reads, and not its DLQ, by name, URL or ARN
     #[arg(long, value_name = "QUEUE")]
     pub(crate) queue: String,
-    /// The consumer that reads the queue
+    /// The consumer that reads the queue, whose failure log shows why the messages failed
     #[arg(long, value_name = "NAME")]
     pub(crate) consumer: String,
     /// Skip the confirmation prompt
@@ -42,9 +47,11 @@ pub(crate) struct Discard {
 
 impl Discard {
     pub(crate) async fn run(self, common: &Common) -> Result<ExitCode, Error> {
-        let no_dlq = format!("{} has no dead-letter queue", self.queue);
-        let dlq = dead_letter_queue(&self.queue).await?.ok_or(no_dlq)?;
-        let mut scan = dry_run_of(dlq, queue_url(&self.queue).await?, &self.consumer);
+        let queue = &self.queue;
+        let no_dlq =
+            format!("{queue} has no dead-letter queue: pass the queue that the consumer reads");
+        let dlq = dead_letter_queue(queue).await?.ok_or(no_dlq)?;
+        let mut scan = dry_run_of(dlq, queue_url(queue).await?, &self.consumer);
         let ids = HashSet::from_iter(self.message_ids.iter().cloned());
         let count = ids.len() as u64;
         scan.only = Some(ids);
@@ -65,7 +72,14 @@ impl Discard {
             print_in_full(common, &causes);
         }
         unknown_calls::print_note(common, Some(&self.consumer)).await;
-        let question = format!("Delete {} permanently?", pluralize(count, "message"));
+        if causes.iter().any(has_no_known_failure) {
+            eprintln!("{}", common.with_function(MAY_HAVE_CALLED));
+        }
+        let messages = pluralize(count, "message");
+        let question = format!(
+            "Delete {messages} permanently from {}?",
+            name_of(&scan.from)
+        );
         if !ask(&question, self.yes)? {
             return Ok(ExitCode::SUCCESS);
         }
@@ -86,4 +100,12 @@ impl Discard {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Only the failure log links a MessageId to the key that a message's calls are stored under.
+fn has_no_known_failure(cause: &Cause) -> bool {
+    matches!(
+        cause.kind,
+        CauseKind::NoRecordedFailure | CauseKind::NotLookedUp
+    )
 }
