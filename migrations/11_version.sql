@@ -13,7 +13,7 @@ BEGIN
     END IF;
 END $$;
 
-INSERT INTO lambda_inbox.migration (version, description) VALUES (39, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO lambda_inbox.migration (version, description) VALUES (40, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.

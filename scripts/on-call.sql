@@ -125,7 +125,7 @@ SELECT lambda_inbox.note_prune('receipts', NULL, pruned_until) FROM lambda_inbox
 
 -- ## Copy the calls to a new name
 -- Without this, `once` repeats its calls under the new name. Replace payments with the old name, and billing with the new one.
--- Afterwards, resolve any unknown outcomes under both names.
+-- First resolve any unknown outcomes, because a check that repeats a request would send a new idempotency key.
 -- test: rename-copy-calls
 INSERT INTO lambda_inbox.inbox_call
 SELECT 'billing', name, id, gen_random_uuid(), started_at, check_after_seconds, result, used_at, result_kind, scope,

@@ -2243,7 +2243,8 @@ END $$;
 --   done         The call has a `result` of the given `kind`. An operator needs its `attempt` to replace that result.
 --   retry        The call must not be made now, for the given `reason`.
 --   behind       The call is new, and the run has not caught up. Wait for concurrent calls, and then try again or fail.
---   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`.
+--   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`. If there is a
+--                `reason_not_to_repeat`, retry with that reason instead of running a check that repeats the request.
 --   other_scope  The record belongs to another scope. Fail permanently with the `reason`.
 --   refused      The request has changed, or the call has written. Fail permanently with the `reason`, and don't ask `check`.
 CREATE OR REPLACE FUNCTION lambda_inbox.begin_call(
@@ -2313,7 +2314,12 @@ BEGIN
         ELSIF stored.attempt IS DISTINCT FROM $6 THEN
             RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'has_caught_up', unreached = 0, 'reason', format(
                 'the outcome of %s is unknown, so ask the service, run `inboxctl calls done %2$s --result VALUE` or '
-                '`inboxctl calls not-done %2$s`, and redrive the message. Use --result-json if the result is not a string', label, stored.attempt));
+                '`inboxctl calls not-done %2$s`, and redrive the message. Use --result-json if the result is not a string', label, stored.attempt),
+                'reason_not_to_repeat', CASE
+                    WHEN $3 IS NOT NULL AND (stored.message_source, stored.message_id) IS DISTINCT FROM ($9, lambda_inbox.stored_id($10))
+                    THEN label || ' was not repeated, because its outcome is unknown and it was made by another message, which has its own '
+                        'idempotency key. `inboxctl calls` shows that message. If it will not be retried or redriven, resolve the call there'
+                END);
         END IF;
     END IF;
     IF $4 IS NULL THEN
@@ -3740,7 +3746,7 @@ BEGIN
     END IF;
 END $$;
 
-INSERT INTO lambda_inbox.migration (version, description) VALUES (39, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO lambda_inbox.migration (version, description) VALUES (40, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.

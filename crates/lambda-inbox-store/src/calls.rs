@@ -196,6 +196,8 @@ pub enum CallState {
         attempt: String,
         /// The explanation for the log, which names the commands that resolve the call.
         reason: String,
+        /// Why a check must not repeat the request, if another message has made the attempt.
+        reason_not_to_repeat: Option<String>,
     },
 }
 

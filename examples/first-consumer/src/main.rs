@@ -73,7 +73,7 @@ impl Handler<Event> for Orders {
                 let request = json!({ "card": order.card, "amount": order.amount });
                 let charge = || self.charge(&request, event.idempotency_key());
                 let call = once_json(connection, "charge", &request, charge());
-                if !call.check(charge()).await?.is_paid {
+                if !call.check_by_repeating(charge()).await?.is_paid {
                     return Err(OrderError::Declined(Permanent));
                 }
             }

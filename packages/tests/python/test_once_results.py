@@ -155,20 +155,41 @@ class Results(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
+    def own_check_of(self, name, id, **options):
+        """Returns a function that delivers the same message each time, with a call that is its own check."""
+        message = record(json.dumps(id))
+        return lambda call: self.run_call(name, message, call, check=call, **options)
+
     def test_a_call_that_is_its_own_check_may_return_nothing_and_its_refusal_leaves_the_outcome_unknown(self):
         def test(name):
-            def run_as_own_check(id, call):
-                return self.run_call(name, id, call, check=call)
-
             for id, result in ("a", None), ("b", False):
-                run_as_own_check(id, raising(TimeoutError()))
-                self.assert_ends(run_as_own_check(id, raising(NotDone())), "failed", "the service refused it")
-                self.assert_ends(run_as_own_check(id, returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
+                retry = self.own_check_of(name, id)
+                retry(raising(TimeoutError()))
+                self.assert_ends(retry(raising(NotDone())), "failed", "the service refused it")
+                self.assert_ends(retry(returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
                 self.assertIsNone(self.stored()[id])
-                self.assert_ends(run_as_own_check(id, returning(result)), "processed")
-            run_as_own_check("c", raising(TimeoutError()))
-            self.run_call(name, "c", bytes, check=bytes, result=False)
-            self.assertEqual(self.stored(), {"a": "null", "b": "false", "c": ""})
+                self.assert_ends(retry(returning(result)), "processed")
+            self.assertEqual(self.stored(), {"a": "null", "b": "false"})
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_a_call_that_is_its_own_check_is_done_even_if_its_result_is_not_stored(self):
+        def test(name):
+            for id, result, outcome in ("a", False, "processed"), ("b", True, "poison"):
+                retry = self.own_check_of(name, id, result=result)
+                retry(raising(TimeoutError()))
+                # Like the responses of urllib and urllib3, a stream is an iterator.
+                self.assert_ends(retry(io.BytesIO), outcome)
+            self.assertEqual(self.stored(), {"a": "", "b": ""})
+
+        self.for_each(BOTH_KINDS, test)
+
+    def test_only_the_message_that_made_an_attempt_repeats_it_because_a_resend_has_another_idempotency_key(self):
+        def test(name):
+            original, resend = self.own_check_of(name, "a"), self.own_check_of(name, "a")
+            original(raising(TimeoutError()))
+            self.assert_ends(resend(never), "failed", "made by another message")
+            self.assertEqual(original(returning("first")).values + resend(never).values, ["first", "first"])
 
         self.for_each(BOTH_KINDS, test)
 

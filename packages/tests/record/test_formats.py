@@ -71,8 +71,8 @@ class Formats(unittest.TestCase):
     def test_each_record_that_version_35_has_kept_runs_once(self) -> None:
         self.each_record_runs_once("35.sql", STORED)
 
-    def test_each_record_that_version_39_has_kept_runs_once(self) -> None:
-        self.each_record_runs_once("39.sql", STORED)
+    def test_each_record_that_version_40_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("40.sql", STORED)
 
     def each_record_runs_once(self, dump: str, stored_events: list[dict]) -> None:
         stored = 2 * len(stored_events)
@@ -115,8 +115,8 @@ class Formats(unittest.TestCase):
     def test_the_results_of_version_35_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
         self.results_are_replayed_and_unknown_calls_are_not_repeated("35.sql")
 
-    def test_the_results_of_version_39_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
-        self.results_are_replayed_and_unknown_calls_are_not_repeated("39.sql")
+    def test_the_results_of_version_40_are_replayed_and_its_unknown_calls_are_not_repeated(self) -> None:
+        self.results_are_replayed_and_unknown_calls_are_not_repeated("40.sql")
 
     def results_are_replayed_and_unknown_calls_are_not_repeated(self, dump: str) -> None:
         orders = [json.loads(message["body"]) for message in CALLS]
@@ -150,8 +150,8 @@ class Formats(unittest.TestCase):
     def test_the_long_results_of_version_35_are_replayed(self) -> None:
         self.long_results_are_replayed("35.sql")
 
-    def test_the_long_results_of_version_39_are_replayed(self) -> None:
-        self.long_results_are_replayed("39.sql")
+    def test_the_long_results_of_version_40_are_replayed(self) -> None:
+        self.long_results_are_replayed("40.sql")
 
     def long_results_are_replayed(self, dump: str) -> None:
         orders = [json.loads(message["body"]) for message in RESULTS]

@@ -7,7 +7,7 @@
 use super::Schema;
 
 /// The oldest schema version that this release works with.
-pub const SCHEMA_VERSION_MIN: i64 = 39;
+pub const SCHEMA_VERSION_MIN: i64 = 40;
 
 /// A function that the migration to [`SCHEMA_VERSION_MIN`] creates.
 const NEWEST_FUNCTION: &str = "prove_without_calls";

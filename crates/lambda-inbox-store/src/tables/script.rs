@@ -17,7 +17,7 @@ use crate::tables::up_to_date::unless_intact_sql;
 const MIGRATIONS: &str = include_str!("../../migrations.sql");
 
 /// The schema version that this build migrates to. `migrations/README.md` says when to raise it.
-pub const LATEST_VERSION: i64 = 39;
+pub const LATEST_VERSION: i64 = 40;
 
 /// Returns the SQL that [`migrate`](crate::migrate()) runs, as a script for `psql`. The script is
 /// one transaction, and works on a schema of any version.

@@ -20,8 +20,8 @@ const HASHES: &[(i64, &str)] = &[
         "c9ebeca4e14a0774bef6473cc1d4f6c77790e1a9853f8ed12d690666fb8ada62",
     ),
     (
-        39,
-        "25bbb0fe432b0b2ca97b2d1539946dee266226f70ae5be9e063e07f26ad98a19",
+        40,
+        "1b37e98ac345e06dc7e235f873b5d56f8fc773c3bc0a1ea8a7076c70dbfe458d",
     ),
 ];
 

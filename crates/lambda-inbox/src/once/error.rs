@@ -75,15 +75,19 @@ impl CallError {
         self.is_not_done && !sources(&*self.source).any(is_unreachable)
     }
 
-    pub(super) fn into_check_error(self, name: &str, id: Option<&str>) -> OnceError {
+    pub(super) fn into_check_error(self, label: &str, has_repeated: bool) -> OnceError {
         let problem = match self.is_not_done {
+            true if has_repeated => {
+                "repeated the request, and the service refused it or could not be reached, so the \
+                 outcome stays unknown until the next check"
+            }
             true => {
                 "could not connect, so the outcome stays unknown until the next check. If the \
                  search worked and found nothing, pass not_done a message instead of the error"
             }
             false => "failed",
         };
-        OnceError::new(format!("the check of {} {problem}", label(name, id))).caused_by(self.source)
+        OnceError::new(format!("the check of {label} {problem}")).caused_by(self.source)
     }
 }
 

@@ -68,10 +68,9 @@ impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
 
     /// Like [`Once::check`](super::Once::check). The check fails if it returns an empty list or map,
     /// `None` or `false`, because a search that found nothing must return [`CallError::not_done`].
-    /// A wrapper such as `{"data": []}` counts as a result. So a call that is also its own check
-    /// must return a struct instead of a `bool`.
+    /// A wrapper such as `{"data": []}` counts as a result.
     pub fn check(mut self, check: impl Future<Output = Result<T, CallError>> + Send + 'a) -> Self {
-        self.0.check = Some(Box::pin(async move {
+        self.0.check_by_searching(Box::pin(async move {
             let found = check.await?;
             let json = serde_json::to_string(&found).unwrap_or_default();
             // A type without data, such as `()`, can only mean that the service has acted.
@@ -80,6 +79,15 @@ impl<'a, T: Serialize + Send + 'a> OnceJson<'a, T> {
             }
             Ok(found)
         }));
+        self
+    }
+
+    /// See [`Once::check_by_repeating`](super::Once::check_by_repeating). Any value counts as a result.
+    pub fn check_by_repeating(
+        mut self,
+        call: impl Future<Output = Result<T, CallError>> + Send + 'a,
+    ) -> Self {
+        self.0.check_by_repeating(Box::pin(call));
         self
     }
 

@@ -62,9 +62,9 @@ use std::time::Duration;
 /// Disable the client's own retries, unless it sends an idempotency key, and give the client a
 /// timeout. Send the request from within `call`, and not from a spawned task or thread, which would
 /// continue after the handler has been stopped. Use `once` even with an idempotency key, because
-/// services forget their keys: send the key inside `call`, and send the same request as the check.
-/// That request must not return [`CallError::not_done`], because a refusal says nothing about the
-/// earlier attempt. If `call` has a fallback, the check must instead search every provider.
+/// services forget their keys: send the key inside `call`, and pass the same request to
+/// [`check_by_repeating`](Once::check_by_repeating). If `call` has a fallback, a check must instead
+/// search every provider.
 ///
 /// The call belongs to its message, so the inbox needs a key that a producer's resend keeps, such
 /// as a [`JsonPointer`](crate::key::JsonPointer). With a key that AWS assigns, or for several calls
@@ -177,7 +177,7 @@ impl<'a> Once<'a> {
         self
     }
 
-    /// Sets how to ask the service about an earlier attempt whose outcome is unknown. Return the
+    /// Sets how to search the service for an earlier attempt whose outcome is unknown. Return the
     /// result if the service has acted, or [`CallError::not_done`] if it has not, in which case the
     /// call is made again, with a warning.
     ///
@@ -187,7 +187,23 @@ impl<'a> Once<'a> {
         mut self,
         check: impl Future<Output = Result<String, CallError>> + Send + 'a,
     ) -> Self {
-        self.0.check = Some(Box::pin(check));
+        self.0.check_by_searching(Box::pin(check));
+        self
+    }
+
+    /// Resolves an unknown outcome by sending the request again, instead of with a
+    /// [`check`](Self::check). This is only safe if `call` sends an idempotency key, so that the
+    /// service answers with its first result.
+    ///
+    /// [`CallError::not_done`] leaves the outcome unknown, because a refusal says nothing about the
+    /// earlier attempt. Only the message that made the attempt repeats it. Another message with the
+    /// same [`id`](Self::id) would send a different idempotency key, so that message fails until
+    /// the first one has stored a result.
+    pub fn check_by_repeating(
+        mut self,
+        call: impl Future<Output = Result<String, CallError>> + Send + 'a,
+    ) -> Self {
+        self.0.check_by_repeating(Box::pin(call));
         self
     }
 

@@ -37,6 +37,8 @@ pub(super) struct Prepared<'a, T> {
     call: Operation<'a, T>,
     pub(super) format: Format<T>,
     pub(super) check: Option<Operation<'a, T>>,
+    /// Whether the check sends the call's own request, instead of searching for it.
+    pub(super) check_repeats: bool,
     pub(super) check_after: Duration,
     pub(super) is_shared: bool,
     pub(super) is_independent: bool,
@@ -56,10 +58,19 @@ impl<'a, T> Prepared<'a, T> {
             call,
             format,
             check: None,
+            check_repeats: false,
             check_after: CHECK_AFTER_DEFAULT,
             is_shared: false,
             is_independent: false,
         }
+    }
+
+    pub(super) fn check_by_searching(&mut self, search: Operation<'a, T>) {
+        (self.check, self.check_repeats) = (Some(search), false);
+    }
+
+    pub(super) fn check_by_repeating(&mut self, call: Operation<'a, T>) {
+        (self.check, self.check_repeats) = (Some(call), true);
     }
 
     /// A retry skips an outer call, and with it any call that is nested in it.

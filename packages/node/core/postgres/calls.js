@@ -25,7 +25,8 @@ const { RESERVE_MS } = require('../record/messages');
 
 /**
  * @typedef {({ state: 'call' | 'behind' } | ({ state: 'done', attempt: string } & CallResult) | { state: 'retry', reason: string }
- *   | { state: 'other_scope' | 'refused', reason: string } | { state: 'unknown', attempt: string, reason: string })
+ *   | { state: 'other_scope' | 'refused', reason: string }
+ *   | { state: 'unknown', attempt: string, reason: string, reason_not_to_repeat: string | null })
  *   & { has_caught_up?: boolean }} CallState
  */
 

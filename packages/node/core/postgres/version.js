@@ -5,7 +5,7 @@
 
 const { literal, schema } = require('../ground/sql');
 
-const SCHEMA_VERSION_MIN = 39;
+const SCHEMA_VERSION_MIN = 40;
 
 /** A function that the migration to that version creates. */
 const NEWEST_FUNCTION = 'prove_without_calls';

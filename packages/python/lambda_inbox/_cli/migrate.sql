@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 39. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 40. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -206,7 +206,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 39 THEN
+IF found_version > 40 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
@@ -264,13 +264,13 @@ FROM facts WHERE true = ALL (SELECT is_met FROM needs);
     is_intact boolean;
 BEGIN
 FOR present IN fingerprint LOOP
-    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 39 ' || present.hash;
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 40 ' || present.hash;
 END LOOP;
 FOR object IN wrong_owners LOOP
     is_intact := is_intact AND object.is_time_ordered;
 END LOOP;
 IF is_intact THEN
-    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 39) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+    is_intact := EXISTS (SELECT FROM "lambda_inbox".migration WHERE version = 40) AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 END IF;
 IF is_intact IS NOT TRUE THEN
 EXECUTE $file___________________________________________________________$
@@ -2519,7 +2519,8 @@ END $_______________________________________________________________$;
 --   done         The call has a `result` of the given `kind`. An operator needs its `attempt` to replace that result.
 --   retry        The call must not be made now, for the given `reason`.
 --   behind       The call is new, and the run has not caught up. Wait for concurrent calls, and then try again or fail.
---   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`.
+--   unknown      The outcome of an earlier `attempt` is unknown. Ask `check`, or fail permanently with the `reason`. If there is a
+--                `reason_not_to_repeat`, retry with that reason instead of running a check that repeats the request.
 --   other_scope  The record belongs to another scope. Fail permanently with the `reason`.
 --   refused      The request has changed, or the call has written. Fail permanently with the `reason`, and don't ask `check`.
 CREATE OR REPLACE FUNCTION "lambda_inbox".begin_call(
@@ -2589,7 +2590,12 @@ BEGIN
         ELSIF stored.attempt IS DISTINCT FROM $6 THEN
             RETURN json_build_object('state', 'unknown', 'attempt', stored.attempt, 'has_caught_up', unreached = 0, 'reason', format(
                 'the outcome of %s is unknown, so ask the service, run `inboxctl calls done %2$s --result VALUE` or '
-                '`inboxctl calls not-done %2$s`, and redrive the message. Use --result-json if the result is not a string', label, stored.attempt));
+                '`inboxctl calls not-done %2$s`, and redrive the message. Use --result-json if the result is not a string', label, stored.attempt),
+                'reason_not_to_repeat', CASE
+                    WHEN $3 IS NOT NULL AND (stored.message_source, stored.message_id) IS DISTINCT FROM ($9, "lambda_inbox".stored_id($10))
+                    THEN label || ' was not repeated, because its outcome is unknown and it was made by another message, which has its own '
+                        'idempotency key. `inboxctl calls` shows that message. If it will not be retried or redriven, resolve the call there'
+                END);
         END IF;
     END IF;
     IF $4 IS NULL THEN
@@ -4016,7 +4022,7 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
-INSERT INTO "lambda_inbox".migration (version, description) VALUES (39, 'lambda-inbox') ON CONFLICT DO NOTHING;
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (40, 'lambda-inbox') ON CONFLICT DO NOTHING;
 
 -- The salt is derived from the time of the first migration instead of being random, so that a backup without a salt gets the same one when
 -- it is migrated again. The schema's name distinguishes two schemas that one transaction has created.
@@ -4029,7 +4035,7 @@ HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 $file___________________________________________________________$;
 FOR present IN fingerprint LOOP
-    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 39 ' || present.hash);
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 40 ' || present.hash);
 END LOOP;
 END IF;
 END;
@@ -4149,5 +4155,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 39) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 40) AS version_after;
 COMMIT;

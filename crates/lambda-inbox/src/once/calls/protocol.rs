@@ -154,7 +154,13 @@ impl Calls {
                 CallState::Retry { reason } => {
                     return Err(self.postpone(OnceError::new(reason)));
                 }
-                CallState::Unknown { attempt, reason } => (attempt, reason),
+                CallState::Unknown {
+                    reason_not_to_repeat: Some(reason),
+                    ..
+                } if once.check_repeats => return Err(self.postpone(OnceError::new(reason))),
+                CallState::Unknown {
+                    attempt, reason, ..
+                } => (attempt, reason),
             };
             // A check is safe to repeat, so the handler may be stopped during it.
             drop(running);
@@ -170,8 +176,13 @@ impl Calls {
             };
             match inside_call(check).await {
                 Ok(value) => return self.store_result(call, &once.format, value).await,
-                Err(error) if error.is_empty_search() => checked_attempt = Some(attempt),
-                Err(error) => return Err(error.into_check_error(&call.name, call.id.as_deref())),
+                Err(error) if error.is_empty_search() && !once.check_repeats => {
+                    checked_attempt = Some(attempt);
+                }
+                Err(error) => {
+                    let label = label(&call.name, call.id.as_deref());
+                    return Err(error.into_check_error(&label, once.check_repeats));
+                }
             }
         }
     }

@@ -7,6 +7,7 @@ mod faults;
 mod identity;
 mod lost_responses;
 mod protocol;
+mod repeating;
 mod results;
 mod retries;
 mod scopes;

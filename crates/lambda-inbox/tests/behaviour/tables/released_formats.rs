@@ -24,7 +24,7 @@ const VERSION_27: &str = include_str!("../../formats/27.sql");
 const VERSION_28: &str = include_str!("../../formats/28.sql");
 const VERSION_32: &str = include_str!("../../formats/32.sql");
 const VERSION_35: &str = include_str!("../../formats/35.sql");
-const VERSION_39: &str = include_str!("../../formats/39.sql");
+const VERSION_40: &str = include_str!("../../formats/40.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 9] = [
     "inbox",
@@ -104,8 +104,8 @@ async fn a_database_of_version_35_opens_whole() {
 }
 
 #[tokio::test]
-async fn a_database_of_version_39_opens_whole() {
-    opens_whole(VERSION_39, &TABLES).await;
+async fn a_database_of_version_40_opens_whole() {
+    opens_whole(VERSION_40, &TABLES).await;
 }
 
 #[tokio::test]
@@ -159,8 +159,8 @@ async fn each_record_that_version_35_has_kept_runs_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn each_record_that_version_39_has_kept_runs_once_and_in_order() {
-    each_record_runs_once_and_in_order(VERSION_39).await;
+async fn each_record_that_version_40_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_40).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -224,8 +224,8 @@ async fn what_version_35_has_published_is_sent_in_order_and_keeps_its_ids() {
 }
 
 #[tokio::test]
-async fn what_version_39_has_published_is_sent_in_order_and_keeps_its_ids() {
-    published_messages_keep_their_order_and_ids(VERSION_39).await;
+async fn what_version_40_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_40).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
@@ -291,8 +291,8 @@ async fn the_results_of_version_35_are_replayed_and_its_unknown_calls_are_not_re
 }
 
 #[tokio::test]
-async fn the_results_of_version_39_are_replayed_and_its_unknown_calls_are_not_repeated() {
-    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_39).await;
+async fn the_results_of_version_40_are_replayed_and_its_unknown_calls_are_not_repeated() {
+    results_are_replayed_and_unknown_calls_are_not_repeated(VERSION_40).await;
 }
 
 async fn results_are_replayed_and_unknown_calls_are_not_repeated(dump: &str) {
@@ -350,8 +350,8 @@ async fn the_long_results_of_version_35_are_replayed() {
 }
 
 #[tokio::test]
-async fn the_long_results_of_version_39_are_replayed() {
-    long_results_are_replayed(VERSION_39).await;
+async fn the_long_results_of_version_40_are_replayed() {
+    long_results_are_replayed(VERSION_40).await;
 }
 
 async fn long_results_are_replayed(dump: &str) {

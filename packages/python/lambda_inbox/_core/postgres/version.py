@@ -6,7 +6,7 @@ rollback needs that.
 
 from ..ground.sql import _literal, _schema
 
-SCHEMA_VERSION_MIN = 39
+SCHEMA_VERSION_MIN = 40
 
 # A function that the migration to that version creates.
 NEWEST_FUNCTION = "prove_without_calls"
