@@ -1,14 +1,14 @@
 """An existing project that gets the inbox from the command `add` and its printed lines."""
 
+import json
 import os
 import re
 import subprocess
 import sys
 import zipfile
 
-from harness import ROOT, Case, aws
+from harness import ROOT, Case, aws, outputs_of
 from project import IS_ARM, TARGET, Project, repository
-from reader import Engineer
 
 sys.path.append(str(ROOT / "tests/manual"))
 
@@ -117,13 +117,13 @@ Resources:
         return project
 
     def deploy_and_verify(self, project: Project) -> dict[str, str]:
-        """Returns the variables that an engineer on call gets."""
+        """Returns the stack's outputs, with the names that `inboxctl env` finds."""
         database = project.database
         parameters = {"Host": database.host, "Name": database.name, "SecretArn": database.secret_arn}
         overrides = " ".join(f"InboxDatabase{name}={value}" for name, value in parameters.items())
         answers = f"--stack-name {project.name} --resolve-s3 --parameter-overrides {overrides} InboxAlarmTopicArn=none"
         project.run(self.deploy_command.replace("--guided", answers), SAM_CLI_POLL_DELAY="0.3")
-        outputs = dict(re.findall(r"(?m)^([A-Z][a-z]\w+)=(.*)", Engineer(project).run("env")))
+        outputs = outputs_of(project.name) | json.loads(project.run(f"'{project.inboxctl}' env --stack {project.name} --json"))
         queue = aws("sqs").get_queue_attributes(QueueUrl=outputs["OrdersUrl"], AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
         self.assertEqual(outputs["ConsumerName"], "orders")
         self.assertEqual(outputs["QueueUrl"].split("/")[-2:], queue.split(":")[-2:])
@@ -144,7 +144,7 @@ Resources:
     def test_python_without_the_operate_function(self):
         sources = {"app.py": PYTHON_HANDLER, "requirements.txt": f"{with_our_url(marked('dependency-python'))}\npsycopg[binary]\n"}
         project = self.build("python", "python{}.{}".format(*sys.version_info), sources)
-        self.assertNotIn("OperateFunctionName", self.deploy_and_verify(project))
+        self.assertIsNone(self.deploy_and_verify(project)["OperateFunctionName"])
 
     def test_node_with_the_operate_function(self):
         manifest = f'{{"name": "orders", "version": "1.0.0", "dependencies": {{{with_our_url(marked("dependency-node"))}, "pg": "^8"}}}}'
@@ -152,7 +152,7 @@ Resources:
         project = self.build("typescript", "nodejs24.x", sources, operate=f"Operate: {ARCHITECTURE}")
         function = self.deploy_and_verify(project)["OperateFunctionName"]
         self.assertEqual(aws("lambda").get_function_configuration(FunctionName=function)["Architectures"], [ARCHITECTURE])
-        self.assertIn("orders", project.run(f"'{project.inboxctl}' explain p-1 --function {function}"))
+        self.assertIn("orders", project.run(f"'{project.inboxctl}' explain p-1 --stack {project.name}"))
 
     def test_rust_with_a_build_method(self):
         project = self.build("rust", "provided.al2023", {"main.rs": RUST_HANDLER, "Cargo.toml": with_our_url(RUST_MANIFEST)})
