@@ -21,7 +21,7 @@ const HASHES: &[(i64, &str)] = &[
     ),
     (
         40,
-        "1b37e98ac345e06dc7e235f873b5d56f8fc773c3bc0a1ea8a7076c70dbfe458d",
+        "d9d920e9e1bebf288df7466a39c24c9486f31cdf4abf225da7e194331953f469",
     ),
 ];
 
