@@ -169,7 +169,10 @@ class Results(Calling):
                 self.assert_ends(retry(returning(addinfourl(io.BytesIO(), {}, "", 503))), "failed", "return its result")
                 self.assertIsNone(self.stored()[id])
                 self.assert_ends(retry(returning(result)), "processed")
-            self.assertEqual(self.stored(), {"a": "null", "b": "false"})
+            retry = self.own_check_of(name, "c", result=False)
+            retry(raising(TimeoutError()))
+            self.assert_ends(retry(bytes), "processed")
+            self.assertEqual(self.stored(), {"a": "null", "b": "false", "c": ""})
 
         self.for_each(BOTH_KINDS, test)
 
