@@ -172,7 +172,10 @@ impl Calls {
                 return Err(self.postpone(OnceError::new(reason)));
             }
             let Some(check) = &mut once.check else {
-                return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
+                // On its own, the source's text would suggest that the message can be discarded.
+                let advice = RetryAdvice::Never;
+                let reason = format!("{reason}. Until the call is resolved, {advice}");
+                return Err(OnceError::new(reason).caused_by(advice));
             };
             match inside_call(check).await {
                 Ok(value) => return self.store_result(call, &once.format, value).await,

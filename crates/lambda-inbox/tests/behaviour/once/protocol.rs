@@ -94,7 +94,8 @@ async fn without_a_check_an_unknown_outcome_waits_for_an_operator() {
         let attempt = world.sql(attempt).await;
         assert_eq!(outcome, Poison);
         assert!(
-            reason.contains(&format!("inboxctl calls not-done {attempt}")),
+            reason.contains(&format!("inboxctl calls not-done {attempt}"))
+                && reason.ends_with("Until the call is resolved, a retry cannot succeed"),
             "{reason}"
         );
 
