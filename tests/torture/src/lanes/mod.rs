@@ -16,8 +16,9 @@ use rand_chacha::ChaCha8Rng;
 use std::time::{Duration, SystemTime};
 use tokio::time::{sleep, timeout};
 
-/// A message with this many deliveries is not duplicated again. Each copy of a poison message uses
-/// all of its receives, so on a slow machine, copies would arrive faster than they reach the DLQ.
+/// On a standard queue, a message with this many deliveries is not duplicated again. Each copy of a
+/// poison message uses all of its receives, so on a slow machine, copies would arrive faster than
+/// they reach the DLQ.
 const DELIVERIES_MAX: usize = 20;
 
 /// Strikes, ends the fault again, and returns what to count.
@@ -162,12 +163,13 @@ async fn queue_clock(world: &World) -> Result<u64> {
 
 async fn duplicate(world: &World) -> Result<u64> {
     let mut copies = 0;
-    for pair in world.queues().pairs.values_mut() {
+    for (queue, pair) in &mut world.queues().pairs {
+        let is_fifo = SERVICES.iter().any(|it| it.name == *queue && it.is_fifo());
         for among_last in [10, pair.ids.len().max(1)] {
             let id = pair.ids.iter().nth_back(world.faults.below(among_last));
             let id = id.filter(|(_, number)| {
                 let deliveries = pair.ids.iter().filter(|it| it.1 == *number).count();
-                deliveries < DELIVERIES_MAX && !pair.unproven.contains(number)
+                (is_fifo || deliveries < DELIVERIES_MAX) && !pair.unproven.contains(number)
             });
             copies += u64::from(id.is_some_and(|(id, _)| pair.live.deliver_again(id)));
         }
