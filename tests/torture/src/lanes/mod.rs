@@ -164,11 +164,13 @@ async fn queue_clock(world: &World) -> Result<u64> {
 async fn duplicate(world: &World) -> Result<u64> {
     let mut copies = 0;
     for (queue, pair) in &mut world.queues().pairs {
-        let is_fifo = SERVICES.iter().any(|it| it.name == *queue && it.is_fifo());
+        let is_fifo = SERVICES
+            .iter()
+            .any(|service| service.name == *queue && service.is_fifo());
         for among_last in [10, pair.ids.len().max(1)] {
             let id = pair.ids.iter().nth_back(world.faults.below(among_last));
             let id = id.filter(|(_, number)| {
-                let deliveries = pair.ids.iter().filter(|it| it.1 == *number).count();
+                let deliveries = pair.ids.iter().filter(|(_, other)| other == number).count();
                 (is_fifo || deliveries < DELIVERIES_MAX) && !pair.unproven.contains(number)
             });
             copies += u64::from(id.is_some_and(|(id, _)| pair.live.deliver_again(id)));
